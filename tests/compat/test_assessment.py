@@ -74,7 +74,7 @@ def test_an_overwritten_key_shows_everywhere_until_it_is_back(host: AssessedHost
         host.environment["BACKSTAY_ALERT"] = hook
         assert host.run("run", "--once") == 0, host.out
         assert host.run("status") == 0, host.out
-        assert "its 3 Secrets decrypt" in host.out
+        assert "3 Secrets decrypted" in host.out
 
         write_keys(host, OVERWRITTEN)
         assert host.run("run", "--once", "--metrics-file", metrics) == 3, "the changed key makes a backup due"
@@ -230,7 +230,7 @@ def test_upgrade_keeps_the_backup_with_the_key(host, tmp_path, monkeypatch):
     for day in range(2, 30, 4):
         monkeypatch.setattr(SystemClock, "now", lambda _, day=day: datetime.now(UTC) + timedelta(days=day))
         host.run("run", "--now")
-    assert "last readable backup is kept" in host.warnings()["backup-unreadable"]["remedy"]
+    assert "last readable backup is retained" in host.warnings()["backup-unreadable"]["remedy"]
     kept = [point["id"] for point in host.json("list", "near")]
     assert (good["id"] in kept, files.exists()) == (True, True), kept
 

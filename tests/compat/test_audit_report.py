@@ -54,7 +54,7 @@ def test_an_object_restore_is_recorded_with_its_user_and_count_but_no_names(
         action.items() >= {"kind": "object-restore", "host": socket.gethostname(), "user": "alice", "count": 4}.items()
     )
     assert not any(b"payroll" in file.read_bytes() for file in hosts.root.glob("near/record/*/*"))
-    assert "only if they were run on an admitted host" in " ".join(hosts.type("report").out.split())
+    assert "only if they were performed on an authorised host" in " ".join(hosts.type("report").out.split())
 
 
 @pytest.mark.extended
@@ -68,7 +68,7 @@ def test_a_command_that_cannot_record_its_action_says_so(hosts: TimerHosts, etcd
             for words in (restore, ("defragment",)):
                 said = hosts.type(*words, "--endpoints", etcd.endpoint, host=host)
                 assert said.status == 0, said.err
-                assert ("not in the audit record" in " ".join(said.err.split())) != is_admitted
+                assert ("not added to the audit record" in " ".join(said.err.split())) != is_admitted
     assert [one["text"] for one in report(hosts)["actions"]] == ["restored 1 etcd key", "defragmented 1 member"]
     assert not any(b"payroll" in file.read_bytes() for file in hosts.root.glob("near/record/*/*"))
 

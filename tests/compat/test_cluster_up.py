@@ -207,7 +207,7 @@ def test_the_wait_for_the_clusters_version_ends_only_when_etcd_has_decided_it(
     assert wait_until(lambda: is_version_undecided(first.peer_url, two.credentials()), clock, timeout=60)
     with monkeypatch.context() as patch:
         patch.setattr("backstay.cluster.local.members.READY_SECONDS", 0)
-        with pytest.raises(ClusterNotReady, match="no member can join"):
+        with pytest.raises(ClusterNotReady, match="new members cannot join"):
             starter.wait_for_cluster_version(first)
 
     starter.start(second, two.initial_cluster, "new")

@@ -32,7 +32,7 @@ pytestmark = pytest.mark.extended
 TOTALS = (
     "[...document.querySelectorAll('.sum > div')].map(one => [one.lastChild.textContent, one.firstChild.textContent])"
 )
-LABELS = {"deleted": "deleted", "changed": "changed", "recreated": "created again", "created": "created"}
+LABELS = {"deleted": "deleted", "changed": "changed", "recreated": "recreated", "created": "created"}
 
 
 @pytest.fixture(scope="module")
@@ -105,19 +105,19 @@ def test_every_entry_point_agrees_with_kube_lost(story: Story, browser: Browser)
         assert totals(page)["deleted"] == 3
 
         between = ("--from", "near", "--at", oldest, "--to", f"near@{latest}")
-        go(f"/backup?at={latest}", "What changed since the backup before?")
+        go(f"/backup?at={latest}", "Compare with the previous backup")
         expected = check(page, run, *between)
         assert (expected["deleted"], expected["created"]) == (1, 1)
         go(f"/objects?at={oldest}", "Changes")
         assert totals(page) == expected
         go(f"/changes?from={latest}&to={oldest}")
         assert totals(page) == expected
-        go(f"/objects?at={oldest}", "What changed since?")
+        go(f"/objects?at={oldest}", "View later changes")
         assert check(page, run, "--from", "near", "--at", oldest, "--to", "near")["changed"] == 1
 
         go("/objects")
         type_time(page, before_deletion)
-        page.click("What changed since?")
+        page.click("View later changes")
         assert check(page, run, "--from", "near", "--at", before_deletion, "--to", "near")["deleted"] == 3
         go(f"/objects?at={latest}&rev={before_deletion}", "Compare with the running etcd")
         assert check(page, run, "--from", "near", "--at", before_deletion)["deleted"] == 3
@@ -127,7 +127,7 @@ def test_every_entry_point_agrees_with_kube_lost(story: Story, browser: Browser)
 
         go("/objects")
         type_time(page, noon)
-        page.click("What changed since?")
+        page.click("View later changes")
         expected = check(page, run, "--from", "near", "--at", f"{noon}Z", "--to", "near")
         assert expected["deleted"] == 2
         go(f"/changes?from={noon}&to=live")
@@ -182,14 +182,14 @@ def test_the_link_of_the_demo_and_the_pages_behind_it_agree_with_kube_lost(brows
                 deleted = check(page, run, *options)["deleted"]
                 assert deleted
 
-                page.click("See them as they were")
-                page.click("What changed since?")
+                page.click("View before deletion")
+                page.click("View later changes")
                 assert "been restored" in page.text
 
                 page.click("Backups")
                 page.click("What was deleted?")
                 assert check(page, run)["deleted"] == 0
-                assert "The last deletion has been undone" in page.text
+                assert "The most recent deletion has been undone" in page.text
                 page.click("See what was deleted")
                 assert "Namespace production was deleted" in page.text
                 assert totals(page)["deleted"] == deleted

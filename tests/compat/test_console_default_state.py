@@ -25,13 +25,13 @@ PAGES = (
     "key?k=/menu&only=1",
     "size",
 )
-OMISSION = "The newest saved changes may be missing"
+OMISSION = "The latest saved changes may be missing"
 
 
 def check(console: ConsoleClient, version: str, reason: str = "") -> None:
     """Check that every page shows `version`, and that it reports an omission if and only if a `reason` is expected."""
     pages = {page: follow(console, f"/etcd/{page}") for page in PAGES}
-    manifest = console.get("/etcd/object/configmaps/shop/menu").body.partition("Its versions")[0]
+    manifest = console.get("/etcd/object/configmaps/shop/menu").body.partition("Version history")[0]
     pages["object"] = text_of(manifest)
     for page, text in pages.items():
         assert (newest_in(text), OMISSION in text) == (version, bool(reason)), (page, text)
@@ -53,7 +53,7 @@ def test_pages_read_the_archive_and_show_its_time(day: Story) -> None:
         body = console.get("/etcd/keys").body
         (permanent,) = re.findall(r'rel="canonical" href="([^"]+)"', body)
         for page in (body, console.get(html.unescape(permanent)).body):
-            assert re.search(rf'as it was on <b><time datetime="[\d-]+T{time}Z"', page)
+            assert re.search(rf'as of <b><time datetime="[\d-]+T{time}Z"', page)
             assert "from the change archive" in page
 
     with console_of(day, with_key=True) as console:
@@ -84,8 +84,8 @@ def test_a_repository_that_disappears_is_reported_and_the_other_is_read(day: Sto
         follow(console, "/etcd/backup")
         with day.without(away):
             assert newest_in(follow(console, "/etcd/keys?prefix=/menu&at=latest")) == "night"
-            assert "Look inside" in follow(console, "/etcd")
-            check(console, "noon", f"{away} may have a newer state")
+            assert "Browse contents" in follow(console, "/etcd")
+            check(console, "noon", f"{away} may have a newer restore point")
 
 
 @pytest.mark.extended

@@ -131,7 +131,7 @@ def test_the_proof_of_a_backup_takes_one_line_on_a_small_laptop(console: Console
 
 
 def test_the_change_of_a_deployment_is_found_by_its_name(page: Page) -> None:
-    page.click("Look inside")
+    page.click("Browse contents")
     page.evaluate("document.getElementById('q').focus()")
     page.call("Input.insertText", text="catalog")
     page.enter()
@@ -158,7 +158,7 @@ def test_05_every_page_works_without_scripts(
     page.look(1440, scripts=False)
     page.go(f"{console.base}/prod")
     page.click("What was deleted?")
-    page.click("See them as they were")
+    page.click("View before deletion")
     assert "production" in page.evaluate("document.querySelector('h1').textContent")
     for target in sample(pages, 4):
         page.go(console.base + target)
@@ -232,8 +232,8 @@ def test_02_the_heading_tells_of_a_damaged_a_missing_and_a_late_backup(page: Pag
     with served(site) as console:
         enter(page, console, "/")
         for name, said in (
-            ("good", "is good"),
-            ("damaged", "is damaged"),
+            ("good", "is verified"),
+            ("damaged", "is corrupt"),
             ("missing", "is no backup"),
             ("late", "for 50 h"),
         ):
@@ -270,7 +270,7 @@ def test_09_15_text_stays_text_and_a_deleted_key_is_found(page: Page, tmp_path: 
         assert page.evaluate("document.querySelectorAll('main script, main img, [href^=javascript]').length") == 0
         page.go(f"{console.base}/k.db/keys?q=limits")
         page.click("/limits\\x1b")
-        assert "This key is deleted" in page.text
+        assert "This key has been deleted" in page.text
         assert "the last\\x00value" in page.text
 
 
@@ -290,7 +290,7 @@ def test_10_the_value_of_a_secret_is_on_no_page_and_in_no_download(
         seen.append(page.evaluate("document.documentElement.outerHTML"))
     assert not [each for each in values if each in "".join(seen)]
     page.go(f"{console.base}/prod/objects?kind=secrets&q={values[-1]}")
-    assert "Nothing was found" in page.text
+    assert "No matches at this point in time" in page.text
 
 
 def test_12_a_stranger_gets_no_data(console: ConsoleClient, page: Page, browser: Browser) -> None:

@@ -145,9 +145,9 @@ def test_a_host_that_makes_no_backups_finds_the_deletions_with_the_key(hosts: Ti
     cluster.remove("configmaps/team-1/c0")
     for host in ("cp1", "laptop"):
         said = hosts.type("kube", "lost", "--identity", hosts.key, host=host)
-        assert "DELETED: namespace production (5 objects)" in said.out and "without its last changes" in said.out
+        assert "DELETED: namespace production (5 objects)" in said.out and "that copy may be out of date" in said.out
     assert "extra_backup" not in hosts.timer()
-    assert "without its last changes" in hosts.alerts[0]["text"]
+    assert "that copy may be out of date" in hosts.alerts[0]["text"]
 
 
 def test_an_extra_backup_after_midnight_leaves_the_evenings_backup_readable(
@@ -366,7 +366,7 @@ def test_a_repository_that_returns_before_the_compaction_gets_the_last_state(
     for _ in range(3):
         hosts.timer(status=3)
     (notice,) = hosts.alerts
-    assert "could NOT be saved" in notice["text"]
+    assert "could NOT be backed up" in notice["text"]
     away.rename(hosts.root / "near")
     hosts.timer()
     cluster.compact()
@@ -450,7 +450,7 @@ def test_status_says_that_it_has_not_asked_a_silent_etcd(
 ) -> None:
     set_up(hosts, cluster)
     hosts.config.write_text(hosts.config.read_text().replace(etcd.endpoint, f"unix://{hosts.root}/none"))
-    assert "Deleted namespaces may be missing here" in hosts.must("status")
+    assert "The list of deleted namespaces may be incomplete" in hosts.must("status")
 
 
 def test_an_emptied_etcd_and_a_damaged_memory_are_no_deletions(hosts: TimerHosts, cluster: Namespaces) -> None:

@@ -204,7 +204,7 @@ def test_a_namespace_that_was_created_again_with_all_objects_is_told_but_not_lis
     cluster.put(made("Secret", "today", namespace="production"))
     hosts.timer()
     (notice,) = hosts.alerts
-    assert "its objects are new ones" in notice["text"] and not hosts.listed()
+    assert "its objects are new and may be missing data" in notice["text"] and not hosts.listed()
 
 
 @pytest.mark.extended(after=1)
@@ -319,9 +319,9 @@ def test_history_and_the_console_read_all_kept_days_and_name_the_period(hosts: T
         links = set(re.findall(r'href="(/etcd/object/configmaps/production/app\?[^"]*rev=[^"]*)"', page))
         shown = "".join(follow(console, html.unescape(link)) for link in links)
         assert set(re.findall(r"colour: +(\w+)", shown)) >= {"red", "green", "blue", "black"}
-        assert "This object is gone" in follow(console, "/etcd/object/configmaps/production/brief")
+        assert "This object no longer exists" in follow(console, "/etcd/object/configmaps/production/brief")
         assert "ConfigMap brief 1" in follow(console, "/etcd/changes")
-        assert "Search all kept days" in follow(console, "/etcd/changes?to=live")
+        assert "Search all retained backups" in follow(console, "/etcd/changes?to=live")
         assert re.search(r"Deleted: \S+ ?\S*brief", follow(console, "/etcd/changes?to=live&search=1"))
 
 

@@ -87,7 +87,7 @@ def test_after_a_recovery_a_new_machine_makes_backups_if_the_kit_is_at_hand(lapt
             for key in ("operator.key", "recovery-near.txt")
         )
     assert "`backstay deploy systemd --hosts cp1,cp2 --start --root-key KIT`" in without_kit
-    assert with_kit.startswith("backups run again on cp2. ")
+    assert with_kit.startswith("backups have resumed on cp2. ")
     assert len(list(laptop.home.glob("near/manifests/*/*"))) == 1
 
 
@@ -181,7 +181,7 @@ def test_no_repository_is_created_unless_all_hosts_share_its_location(
     laptop.install("backstay", f'{backstay_with_unit_runner()} 9<"$BACKSTAY_HOST_ROOT"')
     write_cluster(laptop, "fra", "/proc/self/fd/9/backups", etcd)  # a different directory on each host
     refused = laptop.error(*DEPLOY, "--config=clusters", "--root-key=recovery-near.txt")
-    assert "cp2 does not find the repository far" in refused["what"]
+    assert "cp2 cannot find repository far" in refused["what"]
     assert not [*tmp_path.glob("cp?/backups"), *tmp_path.glob("cp?/etc")]
 
 

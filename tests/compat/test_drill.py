@@ -51,7 +51,7 @@ def test_without_a_server_a_drill_is_not_called_one(snapshot: Path) -> None:
     report = rehearse(snapshot, None)
     assert report.passed is None
     assert report.level == "rebuilt"
-    assert "no etcd program was found" in report.notes[0]
+    assert "no etcd binary was found" in report.notes[0]
 
 
 def test_nothing_of_a_drill_stays_behind(snapshot: Path, tmp_path: Path) -> None:

@@ -154,7 +154,7 @@ def test_a_wrapper_that_starts_the_real_member_is_never_run(tmp_path: Path) -> N
     line = f'touch {tmp_path}/ran\n/usr/bin/false docker \\\n run --name=etcd1 quay.io/coreos/etcd "$@"'
     wrapper = write(tmp_path / "bin/etcd", etcd("3.5.15", line))
     assert version_on(tmp_path, str(wrapper.parent)) is None
-    with pytest.raises(errors.EtcdProgramMissing, match="a script that starts a container"):
+    with pytest.raises(errors.EtcdProgramMissing, match="a wrapper script that runs etcd in a container"):
         find_etcd_on(LocalHost(tmp_path), wrapper, "")
     assert not (tmp_path / "ran").exists()
 
@@ -247,4 +247,4 @@ def test_a_drill_without_an_etcd_has_not_passed_and_says_how_to_get_one(
     assert status == ExitStatus.WARNINGS
     assert f"the image {OWN} was not used" in out and f"--etcd {tmp_path}/var/lib/docker/overlay2/" in out
     assert "passed" not in out.replace(str(tmp_path), "")
-    assert "INCOMPLETE" in out and "to get an etcd, download a release" in out
+    assert "INCOMPLETE" in out and "to install etcd, download a release" in out

@@ -81,7 +81,7 @@ def test_neither_a_defect_of_the_watch_nor_its_unsent_alert_fails_the_run(host: 
     host.environment["BACKSTAY_ALERT"] = "/bin/false"
     with with_little_room():
         alerts_of_run(host)
-    assert "the alert was not sent" in host.err
+    assert "the alert could not be sent" in host.err
 
 
 @pytest.mark.extended
@@ -114,7 +114,7 @@ def test_status_begins_with_a_dead_etcd_before_its_alert_is_due(host: ProtectedH
     assert alerts_of_run(host, "--once") == ""
     assert "backstay_etcd_trouble" not in (host.place / "metrics").read_text()
     assert host.run("status") == before
-    assert host.out.startswith("ETCD: A member of etcd does not answer")
+    assert host.out.startswith("ETCD: An etcd member is not responding")
 
 
 @pytest.mark.extended
@@ -150,7 +150,7 @@ def test_an_accepted_warning_ends_for_doctor_and_the_watch_but_an_error_does_not
         assert "no longer reports" in alerts_of_run(host)
         assert host.run(*doctor, "-v") == 0
         assert re.search(r"ACCEPTED: .*\[disk-low\]", host.out)
-        assert "disk-full cannot be skipped or accepted" in host.err
+        assert "disk-full cannot be skipped or suppressed" in host.err
     with mock.patch.object(LocalHost, "disk", return_value=replace(DISK, available=0)):
         assert "[disk-full]" in alerts_of_run(host)
         assert host.run(*doctor) == 4

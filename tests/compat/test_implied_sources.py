@@ -67,7 +67,7 @@ def test_a_custom_type_is_not_taken_for_a_file(story: Story) -> None:
         ("monday.db widgets", "does not exist"),
         ("files/monday.db widgets", "does not exist"),
         ("elsewhere pods", "does not exist"),
-        ("gadget/blue", "no file and no repository has that name"),
+        ("gadget/blue", "there is no file or repository with that name"),
     ):
         said = story.hosts.type("kube", "get", *words.split())
         assert said.status not in (0, 3) and hint in said.err, said
@@ -84,6 +84,6 @@ def test_the_command_that_status_prints_works_without_the_certificates_of_etcd(s
     (printed, *_) = re.findall(r"backstay (kube lost[^`\n]*)", hosts.type("status", host="laptop").out)
     for line in (printed, "kube lost"):
         said = hosts.type(*shlex.split(line), *story.keys, host="laptop")
-        assert said.status == 3 and "shop" in said.out and "ends at the newest saved state" in said.err, said
+        assert said.status == 3 and "shop" in said.out and "the most recently backed-up data is used instead" in said.err, said
         assert "kube restore" in said.out and "--missing-in" not in said.out
     assert hosts.type("kube", "lost", "--to", "live", *story.keys, host="laptop").status not in (0, 3)

@@ -65,7 +65,7 @@ class Site:
     def require_backup_of_majority(self) -> None:
         """A backup is stored with the right value, and reports the member that differs."""
         assert self.run("backup") == 3, self.cli.err
-        assert "differs from that of the others" in self.cli.err
+        assert "differs from the other members" in self.cli.err
         assert self.run("get", "near", "/value") == 0, self.cli.err
         assert VALUE.decode() in self.cli.out
 

@@ -89,7 +89,7 @@ def test_the_name_of_a_repository_narrows_the_question_and_a_copy_that_is_away_i
     with story.without("near"):
         work_and_delete(story, "")
         said = story.hosts.type("restore", "--to", "a.db")
-    assert said.status == 3 and "near may have a newer state" in said.err and "from far" in said.out
+    assert said.status == 3 and "near may have a newer restore point" in said.err and "from far" in said.out
     assert story.json("restore", "near", "--to", "b.db")["revision"] < story.json("restore", "--to", "c.db")["revision"]
     assert story.json("kube", "restore", "near", "-n", "shop", "--dry-run")["gap"]
 
@@ -175,8 +175,8 @@ def test_a_newer_backup_in_a_plain_copy_is_named(story: Story) -> None:
         hosts.wait(days=1)
         hosts.type("run", "--once")
     said = hosts.type("restore", "--to", "b.db", *story.keys)
-    assert said.status == 3 and "files has a newer backup" in said.err
-    assert "files has a newer backup" in hosts.type("kube", "restore", "-n", "shop", "--dry-run", *story.keys).err
+    assert said.status == 3 and "files contains a newer backup" in said.err
+    assert "files contains a newer backup" in hosts.type("kube", "restore", "-n", "shop", "--dry-run", *story.keys).err
     hosts.must("restore", said.err.split()[-1], "--to", "c.db", *story.keys)
     assert hosts.must("kube", "get", "c.db", "cm/menu", "-n", "shop", "-o", "jsonpath={.data.v}") == "today"
 
@@ -190,7 +190,7 @@ def test_a_newer_copy_without_its_key_is_not_passed_over(story: Story) -> None:
         work_and_delete(story, "")
     key = ("-i", safe / "only-near.key")
     said = story.hosts.type("restore", "--to", "a.db", *key)
-    assert said.status == 3 and "far has a newer state" in said.err
+    assert said.status == 3 and "far has a newer restore point" in said.err
     said = story.hosts.type("kube", "restore", "-n", "shop", "--yes", *key)
     assert said.status == 7 and story.value("menu") is None, said
 
@@ -258,7 +258,7 @@ def test_a_restore_names_the_deletions_before_its_state_until_they_are_back(
     story.tick()
     story.cluster.delete("pay")
     story.tick()
-    assert "lacks the deleted namespace pay" in " ".join(story.hosts.type("restore", "--to", "a.db").err.split())
+    assert "does not contain the deleted namespace pay" in " ".join(story.hosts.type("restore", "--to", "a.db").err.split())
     story.cluster.create("pay", 3)
     story.tick()
     said = story.hosts.type("restore", "--to", "b.db")

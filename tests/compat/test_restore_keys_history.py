@@ -198,5 +198,5 @@ def test_etcd_s_history_is_used_while_the_repository_is_unreachable(app: App) ->
     app.delete("ab")
     (app.hosts.root / "near").rename(app.hosts.root / "away")
     app.restore("/app/a")
-    assert "only etcd's own history was searched" in app.restore(*PREFIX, status=3).err
+    assert "only the etcd revision history was searched" in app.restore(*PREFIX, status=3).err
     assert app.values == {"a": "evening", "b": "evening", "c": "noon"}

@@ -79,7 +79,7 @@ def test_the_archive_leaves_room_for_another_cluster(
         add_other_cluster(hosts.root / where)
     client.kv.put(b"/key", b"second")
     hosts.timer()
-    assert "the next scheduled backups" in hosts.type("status").out
+    assert "the upcoming scheduled backups" in hosts.type("status").out
 
 
 def test_the_service_keeps_its_batches_back_until_there_is_room(

@@ -32,7 +32,7 @@ from tests.support.server.acknowledged import writing
 
 pytestmark = pytest.mark.slow
 
-FAILED = "The scheduled defragmentation of etcd did not complete"
+FAILED = "Scheduled defragmentation of etcd did not complete"
 ALL = {"one", "two", "three"}
 KILLED_RUN = """
 import os, signal, sys, threading
@@ -189,7 +189,7 @@ def test_a_member_without_disk_space_is_skipped_and_status_reports_it(
     assert "defragmentation-skipped" in hosts.type("status", "-o", "json", host="cp2").out
     hosts.must("defragment", "--endpoints", cluster.endpoints)
     hosts.timer()
-    assert subjects(hosts) == ["The defragmentation of etcd has succeeded"]
+    assert subjects(hosts) == ["Defragmentation of etcd succeeded"]
     assert recorded(hosts) == [(socket.gethostname(), 2, "ok"), (socket.gethostname(), 3, "ok")]
 
 

@@ -72,9 +72,9 @@ def test_a_filling_disk_gets_its_backups_and_says_what_has_yielded(tmp_path: Pat
 
         host.leave_free(2 * DATABASE_BYTES)
         as_pod = (str(shutil.which("unshare")), "--pid", "--fork", "--mount-proc")
-        assert "must stay free for etcd" in host.say("snapshot save var/lib/saved.db", SAVE_FAILED, before=as_pod)
+        assert "is reserved for etcd" in host.say("snapshot save var/lib/saved.db", SAVE_FAILED, before=as_pod)
 
-        assert "must stay free for etcd" in host.say("defragment", NO_ROOM)
+        assert "is reserved for etcd" in host.say("defragment", NO_ROOM)
         by_hand = (str(shutil.which("env")), f"BACKSTAY_HOST_ROOT={tmp_path / 'near'}")  # a root without a manifest
         assert "not enough free space" in host.say("ctl defrag", 1, before=by_hand)
 
@@ -89,7 +89,7 @@ def test_a_filling_disk_gets_its_backups_and_says_what_has_yielded(tmp_path: Pat
 
         settings = tmp_path / "backstay.toml"
         settings.write_text(f'scratch_dir = "{tmp_path}"\n{settings.read_text()}')
-        assert "has all data" in host.say("run --now")
+        assert "contains all data" in host.say("run --now")
         assert len(list(tmp_path.glob("near/manifests/*/*"))) == 3
 
     on_shared_disk(tmp_path, newest_peer, scene)
@@ -112,7 +112,7 @@ def test_a_spool_without_room_stops_and_the_next_backup_frees_it(tmp_path: Path,
                     host.client.kv.put(b"/changing", os.urandom(MIB))
                 eventually(lambda: spooled_bytes() > 8 * MIB)
                 host.leave_free(host.used_bytes // 4)
-                assert any("the archive's spool" in line for line in archive.stdout or ())
+                assert any("the archive spool" in line for line in archive.stdout or ())
                 assert Path(f"/proc/{archive.pid}/oom_score_adj").read_text() == "1000\n"
                 host.say("backup near")
                 eventually(lambda: 0 < spooled_bytes() < MIB)
@@ -136,7 +136,7 @@ def test_every_command_refuses_a_destination_whose_disk_is_not_mounted(tmp_path:
         assert not any((tmp_path / "nas").iterdir()) and any((tmp_path / "other").iterdir())
 
         mount("-t", "tmpfs", "none", tmp_path / "other")
-        assert "all earlier backups are gone" in host.say("snapshot rotate other --keep 1d", WARNINGS)
+        assert "all earlier backups are missing" in host.say("snapshot rotate other --keep 1d", WARNINGS)
 
     on_shared_disk(tmp_path, newest_peer, scene)
 

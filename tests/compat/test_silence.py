@@ -123,7 +123,7 @@ def test_a_silence_resolves_no_alert(hosts: TimerHosts, etcd: EtcdProcess) -> No
     hosts.must(*SILENCE)
     assert runs(hosts, 2) == []
     etcd.start()
-    assert runs(hosts, 1) == ["The trouble with the cluster etcd is over"]
+    assert runs(hosts, 1) == ["The etcd problem in cluster etcd is resolved"]
 
 
 @pytest.mark.extended

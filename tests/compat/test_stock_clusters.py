@@ -30,11 +30,11 @@ def assert_quiet(cluster: StockCluster, *, is_pod: bool) -> None:
     assert cluster.backstay("cp1", "run --now").status == 0
     status = cluster.backstay("cp1", "status")
     assert (status.status, status.text[:3]) == (0, "OK:")
-    assert "no problem, checked" in status.text
+    assert "healthy, checked" in status.text
     for name in dict.fromkeys(("cp1", max(cluster.machines))):
         skipped = "clock" if name == "cp1" else "clock,backups"
         doctor = cluster.backstay(name, f"doctor --skip {skipped} {cluster.connection_of(name) if is_pod else ''}")
-        assert (doctor.status, "Nothing is wrong." in doctor.text) == (0, True)
+        assert (doctor.status, "No problems found." in doctor.text) == (0, True)
     assert cluster.alerts == []
 
 
@@ -58,6 +58,6 @@ def test_a_stock_cluster_is_quiet_until_a_member_dies(case: tuple[str, int], tmp
         for minutes in (5, 10, 30):  # the others may need the first look to elect a leader
             cluster.set_clock_ahead(minutes=minutes)
             cluster.backstay("cp1", "run --once")
-        assert cluster.backstay("cp1", "status").text.startswith("ETCD: A member of etcd")
+        assert cluster.backstay("cp1", "status").text.startswith("ETCD: An etcd member")
         dead = "member cp3" if size == 3 else "[member-unreachable]"
         assert any(alert["state"] == "failing" and dead in alert["text"] for alert in cluster.alerts)

@@ -110,7 +110,7 @@ def test_each_run_stores_one_batch_and_a_run_without_changes_none(day: Day) -> N
     day.hosts.timer()
     assert (len(day.batches()), len(day.batches("cp1"))) == (7, 3)
     assert day.at_risk() < timedelta(minutes=2)
-    assert "each is kept for at least 7 days" in day.hosts.must("status")
+    assert "retained for at least 7 days" in day.hosts.must("status")
     day.require_newest_state()
     day.require_every_revision()
     assert not day.hosts.backups(extra=True) and not day.hosts.alerts
@@ -155,7 +155,7 @@ def test_a_time_between_two_runs_gives_the_run_before_it_and_says_so(day: Day) -
     for written in (f"{between:%Y-%m-%dT%H:%M}Z", f"{between:%Y-%m-%dT%H:%M:%S}Z"):
         said = day.hosts.type("restore", "--at", written, "--to", f"{len(written)}.db", "-o", "json")
         assert (said.status, json.loads(said.out)["revision"]) == (0, day.revisions[1])
-        assert "the last known moment before" in said.err
+        assert "the latest known restore point before" in said.err
 
 
 def advised_state(warning: str) -> tuple[str, str]:
@@ -208,7 +208,7 @@ def test_after_a_long_reboot_one_extra_backup_restarts_the_archive(day: Day) -> 
     day.tick()
     day.etcd.stop()
     day.hosts.timer()
-    assert "no changes are saved in near" in day.hosts.must("status")
+    assert "changes are not being archived to near" in day.hosts.must("status")
     day.etcd.start()
     day.tick(names=(), count=5)
     day.tick(count=3)
@@ -230,7 +230,7 @@ def test_a_script_that_keeps_compacting_costs_few_snapshots_a_day_and_is_told(da
     assert status.status == 3
     assert "etcd has compacted" in status.out
     assert day.at_risk() > timedelta(hours=1)
-    assert [alert["text"].partition("\n")[0] for alert in day.hosts.alerts] == ["The changes of etcd are not saved"]
+    assert [alert["text"].partition("\n")[0] for alert in day.hosts.alerts] == ["etcd changes in etcd are not being archived"]
 
 
 def test_a_share_that_is_away_between_two_backups_pages_nobody(day: Day) -> None:
@@ -255,7 +255,7 @@ def test_without_room_for_the_next_backups_the_archive_yields_to_them(
         patch.setattr("backstay.durable.free_space.free_bytes", lambda path: free if path.name == "near" else 1 << 40)
         day.tick(count=6)
         assert not day.batches() and not day.hosts.backups(extra=True)
-        assert "the next scheduled backups" in day.hosts.must("status")
+        assert "the upcoming scheduled backups" in day.hosts.must("status")
     day.tick(count=2)
     day.require_newest_state()
     assert not day.hosts.alerts
@@ -359,13 +359,13 @@ def test_a_set_up_that_cannot_keep_changes_says_what_is_at_risk(day: Day) -> Non
     day.set_up()
     cronjob = ("deploy", "cronjob", "--image", "backstay:test")
     said = day.hosts.type(*cronjob, "--node", "cp1", "--schedule", "*/5 * * * *").err
-    assert "of changes are at risk" in said and "--schedule '*/2 * * * *'" in said
-    assert "lacks the state" in day.hosts.type(*cronjob).err
+    assert "of changes could be lost" in said and "--schedule '*/2 * * * *'" in said
+    assert "cannot read backstay's state directory" in day.hosts.type(*cronjob).err
     assert "warning" not in day.hosts.type(*cronjob, "--node", "cp1").err
     recipient = next(word for word in day.hosts.key.read_text().split() if word.startswith("age1"))
     text = day.hosts.config.read_text().replace("identity =", f'form = "plain"\nrecipients = ["{recipient}"]\n#')
     day.hosts.config.write_text(text)
-    assert "plain files cannot keep changes" in day.hosts.type("config", "check").err
+    assert "plain backup files do not support continuous archiving" in day.hosts.type("config", "check").err
 
 
 @pytest.mark.extended
@@ -430,7 +430,7 @@ def test_unsaved_changes_are_compacted_only_with_the_printed_option(
     assert said.status != 0 and "--allow-unsaved" in said.out + said.err
     assert not is_compacted(day)
     said = day.hosts.type(*words, "--allow-unsaved")
-    assert said.status == 0 and "changes that no repository contains" in said.err
+    assert said.status == 0 and "changes that have not been saved to any repository" in said.err
     assert is_compacted(day)
 
 
@@ -448,7 +448,7 @@ def test_a_compaction_needs_no_option_if_one_repository_has_the_changes(day: Day
     day.hosts.must("ctl", "compaction", day.revisions[-2], "--endpoints", day.etcd.endpoint)
 
 
-@pytest.mark.parametrize("shortage", ["NOSPACE alarm", "of its quota", "of its disk free"])
+@pytest.mark.parametrize("shortage", ["NOSPACE alarm", "of its quota", "free disk space"])
 def test_an_etcd_that_is_running_out_of_space_is_compacted_without_a_repository(
     day: Day, shortage: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -85,7 +85,7 @@ def test_a_change_to_users_is_saved_by_one_host_at_most_once_an_hour(site: Site,
     site.tick(minutes=50)
     assert site.backups() == before + 1
     for host in (*names, "laptop"):
-        assert "a change to etcd's users or roles" in site.hosts.must("status", host=host)
+        assert "a change to etcd users or roles" in site.hosts.must("status", host=host)
         assert site.at_risk(host) > timedelta(minutes=50)
 
     site.tick(minutes=8)
@@ -109,11 +109,11 @@ def test_a_corrupt_backup_is_replaced_and_stays_listed(site: Site, names: Sequen
     before = site.backups()
     assert site.hosts.type("verify", "near", "--identity", site.hosts.key, host="laptop").status
 
-    assert "because the newest backup is corrupt" in site.hosts.type("status").out
+    assert "because the latest backup is corrupt" in site.hosts.type("status").out
     newest = datetime.fromisoformat(site.status()["last_point"])
     assert site.hosts.now() - newest > timedelta(minutes=300)
     with site.hosts.console() as console:
-        assert "backup is damaged" in console.get("/etcd").body
+        assert "backup is corrupt" in console.get("/etcd").body
 
     for _ in range(3):
         site.tick()

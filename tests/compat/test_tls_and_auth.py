@@ -163,7 +163,7 @@ CASES: dict[str, tuple[list[str], ErrorKind, str, int]] = {
         ["--cacert", "{other_ca}", "--cert", "{client}", "--key", "{client_key}"],
         errors.EndpointTls.kind, "is not signed by the CA in", 5,
     ),
-    "no CA": (["--cert", "{client}", "--key", "{client_key}"], errors.EndpointTls.kind, "signed by a CA of this machine", 5),
+    "no CA": (["--cert", "{client}", "--key", "{client_key}"], errors.EndpointTls.kind, "signed by a CA that this machine trusts", 5),
     "stranger": (
         ["--cacert", "{ca}", "--cert", "{stranger}", "--key", "{stranger_key}"],
         errors.EndpointTls.kind, "rejected the client certificate", 5,
@@ -174,7 +174,7 @@ CASES: dict[str, tuple[list[str], ErrorKind, str, int]] = {
     ),
     "key of another": (
         ["--cacert", "{ca}", "--cert", "{client}", "--key", "{server_key}"],
-        errors.CredentialsInvalid.kind, "is not the key of the certificate", 128,
+        errors.CredentialsInvalid.kind, "does not match the certificate", 128,
     ),
     "missing file": (
         ["--cacert", "{absent}", "--cert", "{client}", "--key", "{client_key}"],
@@ -184,7 +184,7 @@ CASES: dict[str, tuple[list[str], ErrorKind, str, int]] = {
     "no certificate in it": (["--cacert", "{text}"], errors.CredentialsInvalid.kind, "certificate (Unable to load PEM file)", 128),
     "swapped": (
         ["--cacert", "{ca}", "--cert", "{client_key}", "--key", "{client}"],
-        errors.CredentialsInvalid.kind, "it contains no PEM certificate", 128,
+        errors.CredentialsInvalid.kind, "it does not contain a PEM certificate", 128,
     ),
 }  # fmt: skip
 
@@ -223,7 +223,7 @@ def test_a_certificate_for_another_name_is_named(
     place = tmp_path / "saves"
     place.mkdir()
     flags = ["--cacert", files.ca]
-    saving_fails(etcd.endpoint, flags, errors.EndpointTls.kind, "is for another name", 5, place, capsys)
+    saving_fails(etcd.endpoint, flags, errors.EndpointTls.kind, "was issued for a different host name", 5, place, capsys)
 
 
 @pytest.fixture(scope="module")
@@ -244,7 +244,7 @@ def guarded(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EtcdProcess]:
 def test_root_may_save(guarded: EtcdProcess, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     target = str(tmp_path / "saved.db")
     assert run(["snapshot", "save", target, "--endpoints", guarded.endpoint, "--user", "root:secret", "-v"], {}) == 0
-    assert "the same on member" in capsys.readouterr().out
+    assert "matches member" in capsys.readouterr().out
 
 
 @pytest.mark.extended(after=3)
@@ -254,7 +254,7 @@ def test_root_may_save(guarded: EtcdProcess, tmp_path: Path, capsys: pytest.Capt
         (["--user", "root:wrong"], errors.AuthenticationFailed.kind, "authentication failed"),
         (["--user", "nobody", "--password", "x"], errors.AuthenticationFailed.kind, "authentication failed"),
         (["--user", "reader:read"], errors.PermissionDenied.kind, "role root"),
-        ([], errors.AuthenticationFailed.kind, "give --user and --password"),
+        ([], errors.AuthenticationFailed.kind, "specify --user and --password"),
         (["--auth-jwt-token", "nonsense"], errors.AuthenticationFailed.kind, "invalid auth token"),
     ],
 )

@@ -141,7 +141,7 @@ def test_a_dead_etcd_is_not_ok_after_one_run_and_is_told_once_in_the_third(story
     assert story.live(70, writes=False) == []
     story.etcd.start()
     story.know(serving=("cp1",))
-    assert subjects(story.hear()) == ["The trouble with the cluster etcd is over"]
+    assert subjects(story.hear()) == ["The etcd problem in cluster etcd is resolved"]
     assert story.status().startswith("OK")
 
 
@@ -201,7 +201,7 @@ def test_another_machine_learns_of_an_outage_and_of_its_end(story: Story) -> Non
     story.etcd.kill()
     story.know(serving=())
     story.live(6, writes=False)
-    assert story.status("laptop").startswith("ETCD: cp1 has found no member of etcd serving")
+    assert story.status("laptop").startswith("ETCD: cp1 found no healthy etcd member")
     story.etcd.start()
     story.know(serving=("cp1",))
     story.live(2)
@@ -216,12 +216,12 @@ def test_only_a_backup_ends_the_alert_about_a_failed_unit(story: Story) -> None:
     story.fail_unit()
     story.know(serving=(), backups_work=False)
     (alert,) = story.hear(runs_timer=False)
-    assert "could not set up its sandbox" in alert
+    assert "could not set up the unit's sandbox" in alert
     assert subjects(story.live(8, writes=False)) == ["The cluster etcd needs attention"]
     story.etcd.start()
     story.know(serving=("cp1",), backups_work=True)
     before = len(story.hosts.backups(extra=False))
-    assert "Backups of etcd work again" in subjects(story.hear())
+    assert "Backups of etcd are succeeding again" in subjects(story.hear())
     assert len(story.hosts.backups(extra=False)) == before + 1
 
 
@@ -232,7 +232,7 @@ def test_a_unit_that_fails_after_each_backup_causes_one_backup_an_hour(story: St
         story.live(2)
     assert len(story.hosts.backups(extra=False)) == before + 1
     story.hosts.wait(minutes=50)
-    assert subjects(story.live(2)) == ["Backups of etcd work again"]
+    assert subjects(story.live(2)) == ["Backups of etcd are succeeding again"]
 
 
 def test_an_alert_that_a_setting_ends_claims_no_cure(story: Story) -> None:
@@ -240,7 +240,7 @@ def test_an_alert_that_a_setting_ends_claims_no_cure(story: Story) -> None:
     story.know(serving=())
     assert len(story.live(6, writes=False)) == 1
     story.hosts.configure("watch = false")
-    assert subjects(story.hear()) == ["An alert about etcd was switched off"]
+    assert subjects(story.hear()) == ["An alert for etcd was cleared by a configuration change"]
 
 
 # --- a full disk ---
@@ -261,7 +261,7 @@ def test_a_full_disk_silences_nothing(hosts: TimerHosts, etcd: EtcdProcess, monk
         story.know(serving=(), backups_work=False)
         story.fail_unit()
         alerts = story.hear(runs_timer=False)
-        assert "the disk of" in alerts[0] and "is full" in alerts[0]
+        assert "the disk containing" in alerts[0] and "is full" in alerts[0]
         for _ in range(6):
             monkeypatch.setattr(tempfile, "tempdir", None)
             alerts += story.hear()
@@ -272,7 +272,7 @@ def test_a_full_disk_silences_nothing(hosts: TimerHosts, etcd: EtcdProcess, monk
         (state / "filler").unlink()
         etcd.start()
         story.know(serving=("cp1",), backups_work=True)
-        assert subjects(story.hear()) == ["Backups of etcd work again", "The trouble with the cluster etcd is over"]
+        assert subjects(story.hear()) == ["Backups of etcd are succeeding again", "The etcd problem in cluster etcd is resolved"]
         assert story.status().startswith("OK")
 
 
@@ -286,11 +286,11 @@ def test_an_hour_without_saved_changes_is_not_ok_and_is_told_once(story: Story) 
         assert story.live(56) == []
         story.know(backups_work=False)
         (alert,) = story.live(40)
-        assert alert.startswith("The changes of etcd are not saved")
+        assert alert.startswith("etcd changes in etcd are not being archived")
     assert story.hear(runs_timer=False) == []
     assert "[changes-unsaved]" in story.status()
     story.know(backups_work=True)
-    assert subjects(story.hear()) == ["The changes of etcd are saved again"]
+    assert subjects(story.hear()) == ["etcd changes in etcd are being archived again"]
     assert story.status().startswith("OK")
 
 
@@ -306,10 +306,10 @@ def test_an_accepted_pause_is_ok_and_is_not_told(story: Story) -> None:
 def test_a_timer_that_has_stopped_is_not_ok_after_an_hour_and_unknown_elsewhere(story: Story) -> None:
     story.live(2)
     story.hosts.wait(hours=1)
-    assert story.status().startswith("WARNING: etcd: no changes were saved since")
+    assert story.status().startswith("WARNING: etcd: no changes have been archived since")
     elsewhere = story.hosts.type("status", host="laptop")
     assert elsewhere.status == 0
-    assert elsewhere.out.startswith("The last backup is 1 h old. Only a host with the timer knows")
+    assert elsewhere.out.startswith("The last backup is 1 h old. Run this command on the backup host")
     assert story.hear() == [], "a host that was off gets one run to catch up"
 
 
@@ -335,10 +335,10 @@ def test_one_of_three_hosts_tells_that_no_changes_are_saved(hosts: TimerHosts, e
         assert story.live(10) == []
         hosts.wait(hours=1)
         story.know(backups_work=False)
-        assert subjects(story.live(6)) == ["The changes of etcd are not saved"]
+        assert subjects(story.live(6)) == ["etcd changes in etcd are not being archived"]
         assert "changes-unsaved" in story.status("laptop")
     story.know(backups_work=True)
-    assert subjects(story.live(6)) == ["The changes of etcd are saved again"]
+    assert subjects(story.live(6)) == ["etcd changes in etcd are being archived again"]
 
 
 @pytest.mark.extended
@@ -378,7 +378,7 @@ def test_each_loss_names_the_last_saved_state_before_it(story: Story) -> None:
         story.know(has_lost_data=True, saved_before_loss=saved)
         (alert,) = story.hear()
         status = " ".join(story.status().split())
-        assert "The last state before that" in alert and "The last state before that" in status
+        assert "The last restore point before the data loss" in alert and "The last restore point before the data loss" in status
         assert "cluster-name-shared" not in status and "Changes:" not in status
         story.hosts.must("hold", "remove", "--reason", "intended")
         story.know(has_lost_data=None, saved_before_loss=None)
@@ -561,13 +561,13 @@ def planted_sentences(now: datetime) -> dict[str, tuple[Speaker, str]]:
     loss = "WARNING: etcd was emptied or restored between 01:00 and 01:02 UTC."
     return {
         "`OK`": (Speaker.STATUS, "OK: the last backup is 3 min old."),
-        "`Nothing is wrong`": (Speaker.DOCTOR, "OK:    Nothing is wrong."),
-        "work again": (Speaker.END_OF_ALERT, "Backups of etcd work again\nThe last run on cp1 saved everything."),
-        "[all good]": (Speaker.CONSOLE, '<div class="verdict head good"><h1>The backup is good</h1></div>'),
-        "last saved state": (Speaker.STATUS, f"{loss}\n  The backup of {hour_ago} has the data, and is protected."),
+        "`No problems found`": (Speaker.DOCTOR, "OK:    No problems found."),
+        "work again": (Speaker.END_OF_ALERT, "Backups of etcd are succeeding again\nThe last run on cp1 saved everything."),
+        "[all good]": (Speaker.CONSOLE, '<div class="verdict head good"><h1>The backup is verified</h1></div>'),
+        "last saved state": (Speaker.STATUS, f"{loss}\n  The backup from {hour_ago} contains the data and is on hold."),
         "was not deleted at": (Speaker.LOST, f"DELETED: namespace shop (3 objects), today at {hour_ago} UTC."),
-        "cp2 serves": (Speaker.ALERT, "Attention\nOn cp1:\nA member of etcd does not answer (member cp2: no answer)"),
-        "no disk is full": (Speaker.ALERT, "Attention\nOn cp1:\nThe disk with etcd's data is full, so etcd stops"),
+        "cp2 serves": (Speaker.ALERT, "Attention\nOn cp1:\nAn etcd member is not responding (member cp2: no answer)"),
+        "no disk is full": (Speaker.ALERT, "Attention\nOn cp1:\nThe etcd data disk is full, which causes etcd to stop"),
         "refuses": (Speaker.STATUS, "WARNING: a backup is late\nNEXT: run `sudo backstay verify nowhere`"),
         "same screen": (Speaker.DOCTOR, "CAUSE: unknown\nNEXT:  sudo backstay doctor"),
     }

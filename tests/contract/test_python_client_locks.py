@@ -111,7 +111,7 @@ def test_another_condition_warns_in_an_if() -> None:
 
 
 def test_one_error_for_a_lock_is_caught_by_both_released_clauses(client: Etcd) -> None:
-    with client.lock("taken"), pytest.raises(WaitTimeout, match="another client holds it") as raised:
+    with client.lock("taken"), pytest.raises(WaitTimeout, match="it is held by another client") as raised:
         client.lock("taken", wait=0).__enter__()
     assert isinstance(raised.value, TimeoutError) and isinstance(raised.value, errors.DeadlineExceeded)
     assert str(pickle.loads(pickle.dumps(raised.value))) == str(raised.value)

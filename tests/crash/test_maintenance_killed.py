@@ -175,7 +175,7 @@ def test_a_file_that_is_uploaded_before_a_sweep_and_named_after_it_is_not_lost()
     done: list[str] = []
     second = repo.commit(cluster, store=PurgedBeforeTheCommit(), rule=LONG)
     assert done
-    assert "maintenance has deleted" in second.base_reason or "missing in the storage" in second.base_reason
+    assert "maintenance has deleted" in second.base_reason or "cannot be found in storage" in second.base_reason
     repo.held[second.manifest.id] = (list(cluster.elements()), cluster.live())
     assert repo.assert_all_restore() == 1
 

@@ -80,7 +80,7 @@ def test_a_served_backup_that_is_overwritten_ends_its_server_and_no_answer_shows
                 assert found is not None
                 assert set(found.value) == set(b"o")
         etcd.wait()
-        assert "changed while it was read" in etcd.log
+        assert "modified while it was being read" in etcd.log
 
 
 READERS = (
@@ -119,7 +119,7 @@ def test_a_command_fails_and_leaves_no_output_if_its_source_changes(
     monkeypatch.setattr(MappedFile, "__init__", open_and_change)
     names = {"FILE": source, "NEW": target, "REPO": cli.place}
     assert cli.run(*(names.get(word, word) for word in command.split())) != 0
-    assert "was changed while it was read" in cli.err
+    assert "was modified while it was being read" in cli.err
     assert not target.exists()
     if "REPO" in command:
         assert cli.json("list", cli.place) == []
@@ -128,7 +128,7 @@ def test_a_command_fails_and_leaves_no_output_if_its_source_changes(
 def test_closing_a_file_that_changed_while_it_was_read_raises_an_error(tmp_path: Path) -> None:
     source = tmp_path / "backup.db"
     source.write_bytes(snapshot_of(b"o", keys=50))
-    with pytest.raises(BackstayError, match="changed while it was read"), open_source(source) as backup:
+    with pytest.raises(BackstayError, match="modified while it was being read"), open_source(source) as backup:
         overwrite(source, snapshot_of(b"n", keys=50))
         assert backup.revision
 

@@ -81,7 +81,7 @@ def test_a_disk_that_fills_up_is_reported_with_the_space_needed(tmp_path: Path) 
     step = 1 + next(place for place, name in enumerate(counting.log) if name.startswith("write"))
     with pytest.raises(BackstayError) as caught:
         save_content(tmp_path / "saved.db", content, disk=FailingDisk(step, errno.ENOSPC))
-    assert f"it needs at least {size_text(len(content) + 32)}" in caught.value.why
+    assert f"at least {size_text(len(content) + 32)} is required" in caught.value.why
 
 
 def test_a_file_that_appears_meanwhile_is_not_replaced(tmp_path: Path) -> None:

@@ -63,7 +63,7 @@ def test_a_stream_that_breaks_off_is_reported_as_it_broke(tmp_path: Path) -> Non
 def test_a_snapshot_from_before_the_revision_of_its_member_is_refused(tmp_path: Path) -> None:
     revision = save(tmp_path / "first.db", source_of(GOOD), clock=SteppingClock()).revision
     save(tmp_path / "same.db", replace(source_of(GOOD), revision=revision), clock=SteppingClock())
-    with pytest.raises(errors.SnapshotInvalid, match="lacks its newest writes"):
+    with pytest.raises(errors.SnapshotInvalid, match="is missing its latest writes"):
         save(tmp_path / "old.db", replace(source_of(GOOD), revision=revision + 1), clock=SteppingClock())
     assert sorted(path.name for path in tmp_path.iterdir()) == ["first.db", "same.db"]
 

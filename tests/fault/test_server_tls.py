@@ -234,7 +234,7 @@ def test_a_renewal_that_is_half_done_leaves_the_old_certificate(
             key.write_bytes((certificates.directory / "client.key").read_bytes())
             for _ in range(3):
                 assert (await _https(served, context))[2] == before
-            assert caplog.text.count("the server keeps its old certificate") == 1
+            assert caplog.text.count("keeping the old server certificate") == 1
             with pytest.raises(BackstayError) as caught:
                 served.server.reload_certificates()
             assert isinstance(caught.value, errors.ServerCertificateUnusable)

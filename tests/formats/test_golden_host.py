@@ -93,7 +93,7 @@ def test_roles_come_later_and_cost_nothing(host: GoldenHostCli) -> None:
     for path in (host.state / "maintainer").rglob("signing.key"):
         path.unlink()
     assert host.run("retention", "sweep", host.place) == 7
-    assert "only these hosts, the maintainers, may do that: vault" in host.err
+    assert "only these maintenance hosts have that permission: vault" in host.err
     other_history = small_history().file(host.directory / "other.db")
     assert host.run("backup", host.place, "--from", other_history, "--cluster", "prod") == 3
     assert "hold remove" in host.err, "a host that may not maintain can still hold a backup"

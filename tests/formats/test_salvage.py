@@ -269,4 +269,4 @@ def test_a_changed_value_is_detected_only_by_the_checksum(tmp_path: Path, capsys
     for name, is_told in (("05-flip-in-value", True), ("00-good", False)):
         damaged.write_bytes(golden.damaged(name))
         assert run(["snapshot", "salvage", str(damaged), "--to", str(tmp_path / "new.db"), "--dry-run"], {}) == 0
-        assert ("any value may be wrong" in capsys.readouterr().out) == is_told
+        assert ("any value may be corrupt" in capsys.readouterr().out) == is_told

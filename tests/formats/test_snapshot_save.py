@@ -150,6 +150,6 @@ def test_a_cluster_is_copied_from_a_follower_and_compared_with_all(etcd_peer: Pe
         two.kill()
         hasty = replace(ConnectionOptions.of([one.endpoint]), command_timeout_seconds=1.0)
         with running_source(hasty, clock=SystemClock()) as chosen:
-            assert "no member serves reads" in chosen.why or "leader" in chosen.why
+            assert "no member is serving reads" in chosen.why or "leader" in chosen.why
             report = save(tmp_path / "last.db", chosen.source)
         assert report.comparisons[0].verdict is Verdict.SAME

@@ -36,18 +36,18 @@ STEPS = 80
 _MOST_OVERLAP = 12
 
 _TOO_LITTLE_OVERLAP = (
-    "the log has no write from before the backup",
-    "share only writes that repeat",
-    "the log begins with a restore",
-    "a backup of etcd 3.4 does not show",
-    "the log has writes from before the backup that",
+    "the WAL does not contain any writes from before the backup",
+    "have too little distinctive data in common",
+    "the WAL belongs to a restored cluster",
+    "because the backup comes from etcd 3.4",
+    "the WAL contains writes from before the backup was taken, but",
 )
 """The only reasons for which a backup may be refused with the undamaged log of its own cluster."""
 _NOT_REACHED = (
-    "but the log ends at entry",
-    "but the log begins only",
-    "the log has no readable",
-    "the backup does not name",
+    "but the WAL ends at entry",
+    "but the WAL does not start until",
+    "the WAL has no readable",
+    "the backup does not record",
 )
 
 
@@ -101,7 +101,7 @@ def _own_case(life: Life, backup: OpenedStore, directory: Path, wreck: Wreck, ca
     except errors.RollForwardUnproven as problem:
         is_weak = any(reason in problem.why for reason in _TOO_LITTLE_OVERLAP)
         # A backup of 3.4 may have the leases and alarms of later entries, and only these entries can show that.
-        is_weak |= life.version.startswith("3.4") and wreck.log != "none" and "does not fit" in problem.why
+        is_weak |= life.version.startswith("3.4") and wreck.log != "none" and "does not match" in problem.why
         # A restore stores a term, which 3.4 never updates. In its first seconds, the cluster has no version that would show this.
         has_no_version = backup.item(schema.CLUSTER, schema.CLUSTER_VERSION) is None
         is_weak |= life.version.startswith("3.4") and has_no_version and "but term 1 in the backup" in problem.why

@@ -44,7 +44,7 @@ def test_a_long_history_shrinks_to_what_is_kept(tmp_path: Path) -> None:
     # A writer that remembers what was merged goes on from the merged runs.
     cluster.put(b"after", b"1")
     point = repo.back_up(cluster)
-    assert not point.base_reason or "last full backup was made at" in point.base_reason
+    assert not point.base_reason or "last full backup was taken at" in point.base_reason
     assert repo.assert_all_restore() == len(kept) + 1
 
 

@@ -85,7 +85,7 @@ def test_a_run_that_is_gone_leads_to_a_new_base() -> None:
     repo.store.delete(first.manifest.runs[0].name)
     cluster.put(b"a", b"2")
     second = repo.back_up(cluster)
-    assert "missing in the storage" in second.base_reason
+    assert "cannot be found in storage" in second.base_reason
     assert repo.live(second.manifest) == {b"a": b"2"}
 
 

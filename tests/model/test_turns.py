@@ -80,7 +80,7 @@ class Hosts:
         return self.now.replace(hour=2, minute=0, second=0) + timedelta(days=1)
 
     def subjects(self) -> list[str]:
-        subjects = [alert["text"].partition("\n")[0] for alert in self.alerts if "Still on" not in alert["text"]]
+        subjects = [alert["text"].partition("\n")[0] for alert in self.alerts if "Still unresolved on" not in alert["text"]]
         self.alerts.clear()
         return subjects
 
@@ -115,13 +115,13 @@ def test_each_night_has_one_backup_and_one_drill_although_a_host_dies(nightly: H
         nightly.slot(nightly.next_night())
         assert len(nightly.saved) == len(nightly.drilled) == night + 1
     evidence, _, remedy = nightly.alerts[0]["text"].partition("Next:")
-    assert "cp1 has not run since" in evidence
-    assert nightly.subjects() == ["A host that backs up etcd has fallen silent"]
+    assert "backstay has not run on cp1 since" in evidence
+    assert nightly.subjects() == ["A backup host for etcd has stopped reporting"]
     for command in remedy.split("`")[1].split(" && "):
         nightly.run("cp2", *shlex.split(command.removeprefix("sudo "))[1:])
         assert nightly.status == 0, nightly.err
     nightly.slot(nightly.next_night())
-    assert nightly.subjects() == ["No host that backs up etcd is silent any more"]
+    assert nightly.subjects() == ["All backup hosts for etcd are reporting"]
 
 
 @pytest.mark.extended
@@ -174,7 +174,7 @@ def test_an_outage_causes_one_alert_and_its_end_one_more(nightly: Hosts, outage:
         away.rename(nightly.root / "far")
     assert nightly.subjects() == ["Backups of etcd fail"]
     nightly.slot(nightly.now + timedelta(hours=1))
-    assert nightly.subjects() == ["Backups of etcd work again"]
+    assert nightly.subjects() == ["Backups of etcd are succeeding again"]
 
 
 @pytest.mark.extended

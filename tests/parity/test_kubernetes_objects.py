@@ -74,7 +74,7 @@ def test_without_its_keys_exactly_the_encrypted_objects_are_labelled(
         assert problems.keys() == {key for key, label in encrypted.items() if label != known}
         assert {problem["code"] for problem in problems.values()} == {code}
         assert all((line["json"] is None) == (line["key"] in problems) for line in lines if line["encoding"] != "text")
-        assert f"decoded completely: {len(problems)};" in captured.err
+        assert f"fully decoded ({len(problems)} in total);" in captured.err
 
 
 def test_values_of_secrets_stay_inside_unless_asked_for(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:

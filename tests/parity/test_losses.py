@@ -184,7 +184,7 @@ def test_a_second_loss_is_dated_by_the_backup_before_it_and_not_by_that_before_t
     places.start_on(None)
     places.night()
     said = " ".join(places.hosts.type("status").out.split())
-    assert re.findall(r"The backup of (\d+ \w+) [\d: ]+ UTC has the data", said) == [day]
+    assert re.findall(r"The backup from (\d+ \w+) [\d: ]+ UTC contains the data", said) == [day]
     assert "cluster-name-shared" not in said
 
 

@@ -166,7 +166,7 @@ def test_a_folder_or_a_wrong_name_gets_no_advice_to_create_a_repository(
 ) -> None:
     assert shell.cli.run(*command, server.location(name), **server.environment) != 0
     said = " ".join(shell.cli.err.split())
-    assert words in said and "backstay init" not in said and "cannot be the name" not in said
+    assert words in said and "backstay init" not in said and "is not a valid object name" not in said
 
 
 def test_import_reads_a_bucket_once_with_the_times_of_the_names(server: S3Server, shell: Shell) -> None:
@@ -179,7 +179,7 @@ def test_import_reads_a_bucket_once_with_the_times_of_the_names(server: S3Server
             for hour, name in enumerate((K3S, RKE2, TALOS), 3)
         ]
     assert KEY in shell("keys", repository)
-    assert "is a repository of backups" in shell("snapshot", "verify", repository, status=ExitStatus.USAGE)
+    assert "is a backup repository" in shell("snapshot", "verify", repository, status=ExitStatus.USAGE)
 
 
 def test_import_goes_on_after_a_bad_file(server: S3Server, shell: Shell, tmp_path: Path) -> None:

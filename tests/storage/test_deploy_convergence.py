@@ -168,7 +168,7 @@ def test_a_key_is_replaced_only_if_it_is_given_for_the_repository_and_works(host
 
     assert "AWS_ACCESS_KEY_ID_FOR_FAR" in host.refusal(**new)
     assert "storage-denied" in host.refusal(**for_far(new | {"AWS_SECRET_ACCESS_KEY": "mistyped"}))
-    assert "cannot write and read" in host.refusal(**for_far(new_key(minio, "reader", "read")))
+    assert "do not give this host read and write access" in host.refusal(**for_far(new_key(minio, "reader", "read")))
     plan = host.deploy("--dry-run", **for_far(new))
     assert plan["hosts"][0]["saved_variables"] == list(for_far(new))
     assert "new-secret" not in str(plan)

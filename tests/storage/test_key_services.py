@@ -160,7 +160,7 @@ def test_a_dead_service_costs_neither_a_backup_nor_a_restore(
         # The address is part of the recipient: a token that is refused is what can be had while it lives.
         dead = {"VAULT_TOKEN": "expired"}
     assert backed_up(cli, **{**service.agent, **dead}) == 3
-    assert "the key service of keys did not answer" in cli.err
+    assert "the key service for keys did not respond" in cli.err
     assert len(list((cli.place / "keys").rglob("*.age"))) == 1
     # Whoever has another identity reads; whoever has only the service is told what it said, and gets nothing.
     target = cli.directory / "out.db"
@@ -213,7 +213,7 @@ def test_a_service_is_asked_before_it_becomes_a_recipient(cli: RepositoryCli, se
 @pytest.mark.parametrize(
     ("public", "why"),
     [
-        ("vault:http://vault.example.org:8200/transit/backstay", "plain http"),
+        ("vault:http://vault.example.org:8200/transit/backstay", "plain HTTP"),
         ("vault:https://user:word@vault.example.org/transit/backstay", "URL"),
         ("vault:https://vault.example.org:8200/backstay", "MOUNT/KEY"),
         ("vault:https://vault.example.org/transit/../sys/seal", "MOUNT/KEY"),

@@ -90,7 +90,7 @@ def stopped(host: Host) -> Host:
 def assert_not_read(status: int, said: str, cause: str) -> None:
     assert status != 0, said
     assert re.search(cause, said.lower()), said
-    assert not [claim for claim in ("up to date", "there is no backup", "Nothing is wrong") if claim in said]
+    assert not [claim for claim in ("up to date", "there is no backup", "No problems found") if claim in said]
 
 
 @pytest.mark.extended(after=14)

@@ -113,7 +113,7 @@ def test_no_job_of_the_second_week_fails_or_sends_an_alert(
         assert max(map(len, said.splitlines())) <= COLUMNS
 
         said = person.type(f"delete {leaked}", "y\n")
-        assert "until a hold ends" in " ".join(said.split())
+        assert "until a hold is removed or expires" in " ".join(said.split())
         assert leaked not in person.listed()
         units.start("backstay-etcd.service")
         assert units.exit_status("backstay-etcd.service") == 0
@@ -123,7 +123,7 @@ def test_no_job_of_the_second_week_fails_or_sends_an_alert(
 
         person.type("hold remove before-upgrade --reason done")
         said = person.type(f"delete {leaked} --yes")
-        assert "The archive's files have each value" in " ".join(said.split())
+        assert "The change archive also contains every value" in " ".join(said.split())
         person.paste(said, "backup")
         person.paste(said, "delete", "y\n")
         with closing(open_store(bucket, CREDENTIALS)) as store:

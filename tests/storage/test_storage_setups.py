@@ -126,7 +126,7 @@ def test_harmful_lifecycle_rules_and_versions_that_stay_are_named(minio: MinioSe
     said = " ".join(host.err.split())
     assert "after 30 days" in said
     assert "after 7 days" not in said
-    assert "keeps versions" in said
+    assert "the bucket is versioned" in said
 
 
 def test_azure_without_the_right_to_delete(host: Host) -> None:

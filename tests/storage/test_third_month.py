@@ -204,7 +204,7 @@ def test_each_storage_has_its_own_credentials(
     target = second.location.replace("/etcd", "/copy")
     wrong = second.credentials_for("TARGET") | {"AWS_SECRET_ACCESS_KEY_FOR_TARGET": "mistyped"}
     assert cli.run("copy", "near", target, **host, **wrong) == 7
-    assert re.findall(r"came from [\w /]+", cli.err) == ["came from the environment of this command"]
+    assert re.findall(r"was read from [\w /']+", cli.err) == ["was read from this command's environment"]
     both = first.credentials_for("SOURCE") | second.credentials_for("TARGET")
     assert cli.json("copy", first.location, target, **NO_METADATA, **both)["new_points"] == 2
 
@@ -230,6 +230,6 @@ def test_in_a_locked_bucket_the_new_keys_are_locked_too_and_the_command_says_wha
             store.lock(slot.name, until)
         words = ("recipient", "replace", provider.location, "--root-key", cli.kit, "--keys", tmp_path / "new", "--yes")
         assert cli.run(*words, **shell) == 3
-        assert "the old keys still open the earlier backups" in cli.err
-        assert "deleted versions below keys/" in cli.out
+        assert "the old keys can still decrypt earlier backups" in cli.err
+        assert "old versions of the deleted objects under keys/" in cli.out
         assert [store.locked_until(slot.name) for slot in store.list(object_names.KEYS)] == [until] * 4
