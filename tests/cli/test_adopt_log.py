@@ -57,9 +57,9 @@ def test_directory_readers_report_uncommitted_entries_and_adopt_them_on_request(
 ) -> None:
     def both(*command: object, status: int = 0, leading: tuple[object, ...] = ()) -> tuple[Any, Any]:
         without, told = say(*command, status=status)
-        assert "writes at the end of the log that were left out: 2" in told + json.dumps(without)
+        assert "the last writes in the WAL were skipped (2 in total)" in told + json.dumps(without)
         adopted, told = say(*command, "--adopt-log")
-        assert "were left out" not in told + json.dumps(adopted)
+        assert "in the WAL were skipped" not in told + json.dumps(adopted)
         return without, adopted
 
     without, adopted = both("keys", directory, "--count", "-o", "json")

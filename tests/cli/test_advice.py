@@ -49,7 +49,7 @@ def test_before_the_first_backup_status_says_so_and_its_command_makes_one(host: 
     with Etcd() as etcd:
         host.configure(etcd.endpoint)
         said = host.says("status")
-        assert "no backup yet" in said.splitlines()[0]
+        assert "no backups yet" in said.splitlines()[0]
         _, *words = shlex.split(next(commands_in(said)))
         assert words == ["run", "--now", "--cluster", "shop", *host.options]
         run(words, host.environment)
@@ -68,7 +68,7 @@ def test_a_share_that_is_not_mounted_is_to_be_mounted_and_gets_no_new_repository
         host.says("run", "--now")
         ways = (("status", "far"), ("status",), ("backup", "far"), ("list", "./nas"), ("keys", "far"))
         for said in (*(host.says(*words) for words in ways), str(alerts)):
-            assert "mount the disk or share" in " ".join(said.split())
+            assert "mount the disk or network share" in " ".join(said.split())
             assert "backstay init" not in said
 
 
@@ -99,7 +99,7 @@ def test_a_wrong_schedule_is_told_the_value_that_it_means(
     assert run((*words, typed), host.environment) == 2
     assert f'next: write "{meant}"' in capsys.readouterr().err
     run((*words, meant), host.environment)
-    assert "not a schedule" not in capsys.readouterr().err
+    assert "not a valid schedule" not in capsys.readouterr().err
 
 
 @pytest.mark.parametrize("command", ["start", "resume", "reset", "prove"])
@@ -179,10 +179,10 @@ def test_the_commands_of_an_alert_work_in_another_directory(host: Host) -> None:
 def test_the_set_up_and_status_say_if_nobody_would_be_told(host: Host, capsys: pytest.CaptureFixture[str]) -> None:
     with Etcd() as etcd:
         host.configure(etcd.endpoint)
-        assert "nobody is told if backups fail" in capsys.readouterr().out
+        assert "alerting is not configured" in capsys.readouterr().out
         host.says("run", "--now")
-    assert "nobody is told if backups fail" in host.says("status")
+    assert "alerting is not configured" in host.says("status")
     assert host.status == 0
     file = Path(host.options[1])
     file.write_text(f'alert = "/bin/true"\n{file.read_text()}')
-    assert "nobody is told" not in host.says("status")
+    assert "alerting is not configured" not in host.says("status")

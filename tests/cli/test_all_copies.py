@@ -163,7 +163,7 @@ def test_a_loss_after_a_held_backup_is_reported_in_every_copy_and_stops_its_dele
     site.type(f"hold remove {held} --reason done")
     assert [one["repositories"] for one in site.json("hold list")] == [PLACES]
     refusal = site.type(f"delete {held} --yes", 9)
-    assert "the last one before a loss of data" in refusal
+    assert "the last backup before a data loss" in refusal
     site.paste(refusal, "hold remove")
     site.type(f"delete {held} --yes")
 
@@ -196,7 +196,7 @@ def test_plain_files_on_a_share_that_is_not_mounted_count_as_away(site: Site) ->
     with site.without("files"):
         (site.root / "files").mkdir()
         assert site.json(f"delete {first} --yes", 3)["failed"] == ["files"]
-        assert "files did not get the hold" in site.type("hold add --reason audit", 3)
+        assert "files was not updated with the hold" in site.type("hold add --reason audit", 3)
         said = site.type(f"retention undelete {first}", 3)
     site.paste(said, "retention undelete")
     assert list(site.copies(first)) == PLACES
@@ -311,7 +311,7 @@ def test_the_printed_commands_free_the_shared_files_too(site: Site) -> None:
     said = site.type(f"delete {leaked} --yes")
     assert "In near and far: ALL of it stays in data files that 1 later backup needs" in said
     site.paste(said, "backup")
-    assert "ALL of it" not in site.paste(said, "delete", "--yes")
+    assert "ALL of this backup's data" not in site.paste(said, "delete", "--yes")
     site.nights(2)
     assert not site.with_secret()
     assert not site.hosts.alerts
@@ -387,15 +387,18 @@ def test_a_lock_or_a_damaged_successor_in_one_copy_stops_the_deletion_in_all(sit
     for file in (site.root / "far" / base, site.root / "files" / site.copies(second)["files"]):
         good = file.read_bytes()
         file.write_bytes(good[:-1] + bytes([good[-1] ^ 1]))
-        assert "is the last good one" in site.type(f"delete {first} --yes", 9)
+        assert "is the last good backup" in site.type(f"delete {first} --yes", 9)
         file.write_bytes(good)
-    assert "is the last good one" in site.type(f"delete {first} {second} --yes", 9)
+    assert "is the last good backup" in site.type(f"delete {first} {second} --yes", 9)
     LocalStore(site.root / "far").lock(
         site.json("list far")[0]["runs"][0]["name"], datetime.now(UTC) + timedelta(days=9)
     )
     said = site.type(f"delete {first} --yes", 9)
-    assert "the storage has locked" in said and f"`backstay delete near {first} && backstay delete files etcd-" in said
-    assert "Nothing is marked" in site.type("list --expired")
+    assert (
+        "is protected from deletion by object lock" in said
+        and f"`backstay delete near {first} && backstay delete files etcd-" in said
+    )
+    assert "No backups are marked" in site.type("list --expired")
 
 
 def test_a_backup_stays_if_its_successor_is_found_damaged_during_the_day_of_grace(site: Site) -> None:
@@ -413,15 +416,15 @@ def test_an_unclear_word_or_a_missing_answer_deletes_nothing(site: Site, monkeyp
     first = site.nights()
     site.type("backup")
     site.nights()
-    assert "fits 2 backups" in site.type("delete yesterday --yes", 5)
+    assert "matches 2 backups" in site.type("delete yesterday --yes", 5)
     assert "no backup has" in site.type("delete 20h --yes", 5), "--at would take the backup before that moment"
     assert "`backstay del KEY`" in site.type("delete color --yes", 2)
     assert "`backstay del KEY`" in site.type("delete /shop/1 --yes", 2)
-    assert "Is a variable not set?" in site.type(f"delete '' {first} --yes", 2)
+    assert "Is a shell variable unset?" in site.type(f"delete '' {first} --yes", 2)
     site.type(f"delete naer {first} --yes", 2)
     monkeypatch.setattr("sys.stdin", io.StringIO())
     assert "add --yes" in site.type(f"delete {first}", 130)
-    assert "Nothing is marked" in site.type("list --expired")
+    assert "No backups are marked" in site.type("list --expired")
 
 
 @pytest.mark.extended
@@ -440,11 +443,13 @@ def test_a_short_id_names_a_backup_and_a_hold_names_the_copy_that_is_marked(site
     series, _, number = first.partition("-")
     site.type(f"delete far {site.copies(first)['far']} --yes")
     assert first in site.type(f"delete {series[:8]}-{number} --dry-run -o json")
-    assert "far did not get the hold" in site.type(f"hold add {first} --reason audit", 3)
+    assert "far was not updated with the hold" in site.type(f"hold add {first} --reason audit", 3)
 
 
 def test_the_removal_of_a_reader_names_the_repositories_that_still_have_it(site: Site) -> None:
     reader = identity_of(b"\6" * 32).public
     kit = site.hosts.key.with_name("recovery-near.txt")
     site.type(f"recipient add near audit {reader} --only-new --root-key {kit}")
-    assert "leave out that name to include far" in site.type(f"recipient remove near audit --root-key {kit}")
+    assert "to also apply it to far, omit the repository name" in site.type(
+        f"recipient remove near audit --root-key {kit}"
+    )

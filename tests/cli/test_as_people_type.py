@@ -132,7 +132,7 @@ def test_a_mangled_pem_file_is_named_with_the_cause(
     assert run(["keys", "live", f"--endpoints={secured.endpoint}", *options], {}) != 0
     error = " ".join(capsys.readouterr().err.split())
     assert "mangled` cannot be used" in error
-    assert "ASCII or UTF-8 without indentation or empty lines" in error
+    assert "ASCII or UTF-8 with LF or CRLF line endings; indentation and blank lines are not allowed" in error
     assert text.splitlines()[1] not in error
 
 
@@ -156,27 +156,27 @@ def test_certificates_work_as_they_were_saved(
 def test_a_configuration_error_is_reported_even_if_a_directory_has_the_repositorys_name(user: UserSession) -> None:
     file = user.root / "backstay.toml"
     file.write_text(f"{file.read_text()}\n[clusters.etcd\n")
-    assert "the configuration file has 1 mistake" in user.type("backup", "near", status=2)[1]
+    assert "the configuration file contains 1 error" in user.type("backup", "near", status=2)[1]
     file.write_text("[clusters.etcd\n")
     assert "shop" in user.type("list", "near")[0]
 
 
 SLIPS = [
-    ("restore|near|--identity||--to|r.db", 2, "--identity names no file"),
+    ("restore|near|--identity||--to|r.db", 2, "--identity was given an empty file name"),
     ("show|near|--at|latest ", 0, ""),
     ("snapshot|rotate|.|--keep|1d|--encrypt-to|ssh-rsa AA|--encrypt-to|no.pub", 2, "`no.pub` does not exist"),
     ("list|srv/backups", 8, "`srv/backups` does not exist in /"),
-    ("list|.", 10, "/near` if you mean that repository"),
-    ("list|./near/near", 8, "/near` if you mean that repository"),
-    ("list|./naer", 8, "/near` if you mean that repository"),
-    ("list|s3:///etcd", 2, "check that all variables are set"),
+    ("list|.", 10, "/near` if you meant that repository"),
+    ("list|./near/near", 8, "/near` if you meant that repository"),
+    ("list|./naer", 8, "/near` if you meant that repository"),
+    ("list|s3:///etcd", 2, "check that all shell variables are set"),
     ("restore|near::monday|--to|r.db", 2, "write `near --at monday`"),
-    ("list|http://127.0.0.1:9000/bucket/etcd", 2, "write `s3://bucket/etcd?endpoint=http://127.0.0.1:9000`"),
-    ("list|$HOME/near", 8, "without single quotes"),
-    ("run|--config|no.toml", 2, "write the absolute path"),
+    ("list|http://127.0.0.1:9000/bucket/etcd", 2, "use `s3://bucket/etcd?endpoint=http://127.0.0.1:9000`"),
+    ("list|$HOME/near", 8, "do not enclose the path in single quotes"),
+    ("run|--config|no.toml", 2, "specify the absolute path"),
     ("list|s3::", 2, "the bucket is missing"),
-    ("restore|near|--identity|--to|r.db", 2, "--identity has no value, because the next word is the option --to"),
-    ("--endpoints|snapshot|save|r.db", 2, "`snapshot` was read as the value of --endpoints"),
+    ("restore|near|--identity|--to|r.db", 2, "--identity requires a value, but is followed by the option --to"),
+    ("--endpoints|snapshot|save|r.db", 2, "`snapshot` was interpreted as the value of --endpoints"),
     ("keys|live|--endpoints=[http://127.0.0.1:2379,http://127.0.0.1:22379]", 2, "write it as `http://127.0.0.1:2379`"),
     ("snapshot|save|\u2013endpoints|http://127.0.0.1:1", 128, "type --endpoints"),
     ("restore|near|yesterday", 2, "write `--at yesterday`"),
@@ -184,14 +184,14 @@ SLIPS = [
     ("restore|near|--at|1798110000|--to|r.db", 5, "write `--at 'before 2026-12-24T"),
     ("restore|near|--at|1999/12/31|--to|r.db", 5, "there is no backup of 1999/12/31"),
     ("list|latest", 2, "`near --at latest`"),
-    ("kube|get|widgets", 2, "no file and no repository has that name"),
-    ("kube|get|elsewhere|pods", 12, "write the source first: a repository (near"),
+    ("kube|get|widgets", 2, "there is no file or repository with that name"),
+    ("kube|get|elsewhere|pods", 12, "specify the source first: a repository (near"),
     ("snapshot|salvage|backup.db", 2, "for example `backstay snapshot salvage damaged.db --to"),
     ("retention|apply|near|--plan|3f0c", 2, "at least the first 8"),
-    ("backup|::{hostname}-{now}", 2, "the repository before `::` is missing"),
+    ("backup|::{hostname}-{now}", 2, "the repository path is missing before `::`"),
     ("restore|near|--to|x.db|--at|yesterdy", 2, "did you mean `yesterday`?"),
     ("pki|show|backup.db", 12, "is a file"),
-    ("--config|backstay.toml", 2, "The command is missing"),
+    ("--config|backstay.toml", 2, "No command was given"),
     ("run|shop", 2, "If this argument is a cluster, write `--cluster shop`"),
     ("config|init|srv/backups", 2, "with `--to srv/backups`"),
     ("list|backup@nas:2222/srv/etcd", 2, "write `sftp://backup@nas:2222/srv/etcd`"),
@@ -235,7 +235,9 @@ def test_a_passphrase_that_is_missing_is_named_and_docker_may_keep_its_quotes(us
     user.type("init", "./phrase", "--passphrase", "--recovery-kit", "kit-2.txt", **given)
     user.type("backup", "./phrase", "--from", "backup.db", "--cluster", "shop")
     (user.root / "operator.key").rename(user.root / "elsewhere")
-    assert "only key files open this repository" in user.type("restore", "./near", "--to", "a.db", status=7, **given)[1]
+    assert (
+        "can only be unlocked with a key file" in user.type("restore", "./near", "--to", "a.db", status=7, **given)[1]
+    )
     on_another_host = ("restore", "./phrase", "--to", "a.db", "--state-dir", "other-state")
     assert "`export BACKSTAY_PASSPHRASE=...`" in user.type(*on_another_host, status=7)[1]
     user.type(*on_another_host, BACKSTAY_PASSPHRASE='"correct horse battery"')
@@ -246,7 +248,7 @@ def test_a_host_that_lost_its_state_gets_a_new_key_by_the_printed_command(user: 
     said = user.type("backup", "near", "--from", "backup.db", "--cluster", "shop", status=7)[1]
     assert "`backstay admit near --root-key KIT`" in said
     assert (
-        "if that key is lost and not yet revoked, run `backstay revoke near"
+        "If you have lost that key and have not revoked it yet, run `backstay revoke near"
         in user.type("admit", "near", "--root-key", "kit.txt")[1]
     )
     user.type("backup", "near", "--from", "backup.db", "--cluster", "shop")

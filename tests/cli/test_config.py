@@ -44,7 +44,7 @@ def answer(capsys: pytest.CaptureFixture[str], *words: str, status: int = 0) -> 
 
 def test_a_file_that_is_right(file: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert run(["config", "check"], {}) == 0
-    assert capsys.readouterr().out == "backstay.toml: no mistakes; 2 clusters, 1 repository\n"
+    assert capsys.readouterr().out == "backstay.toml: no errors; 2 clusters, 1 repository\n"
     said = answer(capsys, "check")
     assert (said["file"], said["clusters"], said["mistakes"]) == ("backstay.toml", ["eu", "test"], [])
 
@@ -79,13 +79,14 @@ def test_the_json_of_a_valid_configuration_has_its_guarantees(file: Path, capsys
     assert [each["cluster"] for each in yaml.safe_load(capsys.readouterr().out)] == ["eu", "test"]
     assert run(["config", "explain", "eu"], {}) == 0
     assert (
-        "12 min 30 s after the last start, which leaves time to finish within the RPO of 15m" in capsys.readouterr().out
+        "12 min 30 s after the previous run started, so that each backup can finish within the RPO of 15m"
+        in capsys.readouterr().out
     )
 
 
 def test_a_cluster_that_is_not_there(file: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert run(["config", "explain", "ue"], {}) == 2
-    assert "the clusters in the configuration: eu, test" in capsys.readouterr().err
+    assert "configured clusters: eu, test" in capsys.readouterr().err
 
 
 def test_the_file_that_was_named_counts(file: Path, capsys: pytest.CaptureFixture[str]) -> None:

@@ -119,7 +119,7 @@ def test_on_a_terminal_it_asks(host: Host) -> None:
         "config", "init", environment=host.environment, typed="backups\nshop\n\n\n", directory=host.directory
     )
     assert status == 0, said
-    assert "must leave this host" in said
+    assert "Move these keys off this host" in said
     written = tomllib.loads((host.directory / "backstay.toml").read_text())["clusters"]["shop"]
     assert written["tier"] == "production"
 
@@ -127,7 +127,7 @@ def test_on_a_terminal_it_asks(host: Host) -> None:
 @pytest.mark.slow
 def test_a_question_without_an_answer_changes_nothing_and_does_not_advise_yes(host: Host) -> None:
     _, said = on_a_terminal("config", "init", environment=host.environment, typed="\x04", directory=host.directory)
-    assert "you did not answer its question" in said
+    assert "the prompt was not answered" in said
     assert "--yes" not in said
     assert not (host.directory / "backstay.toml").exists()
 

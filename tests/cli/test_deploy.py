@@ -122,7 +122,7 @@ def test_a_schedule_that_misses_the_rpo_of_the_tier_is_reported(
 ) -> None:
     assert run(["deploy", "cronjob", "--schedule", "*/3 1 * * *", "--config", str(configuration)], {}) == 0
     said = capsys.readouterr().err
-    assert "can pass between two backups" in said and "starts at 01:00, 01:03, 01:06, 01:09, ..." in said
+    assert "apart, which exceeds the RPO" in said and "starts at 01:00, 01:03, 01:06, 01:09, ..." in said
 
 
 @pytest.mark.parametrize(
@@ -130,7 +130,7 @@ def test_a_schedule_that_misses_the_rpo_of_the_tier_is_reported(
     [
         ("0 0 3 * * *", "write `0 3 * * *`"),
         ("0 25 * * *", "`25` is not a valid hour"),
-        ("1h", "it needs five fields"),
+        ("1h", "expected five fields"),
         ("TZ=UTC 0 3 * * *", "spec.timeZone"),
     ],
 )

@@ -111,8 +111,8 @@ def test_a_first_backup_that_misses_one_repository_is_a_warning(host: Host) -> N
     assert run(["deploy", "systemd", "--start"], host.environment) == 3
     printed = host.printed()
     assert "saved to 1 of 2 repositories" in printed
-    assert "From now on, systemd makes the backups" in printed
-    assert "a backup was made, but" in printed
+    assert "Backups are now scheduled by systemd" in printed
+    assert "a backup was taken, but" in printed
 
 
 def test_the_configuration_is_found_from_any_directory_and_another_one_is_not_replaced(
@@ -272,9 +272,9 @@ def test_status_tells_of_a_slow_or_removed_timer_until_the_next_deployment(
     with monkeypatch.context() as earlier_release:
         earlier_release.setattr(Deployment, "timer_minutes", 5)
         host.run("deploy", "systemd", "--start")
-    assert "starts every 5 min, but should every 1 min" in status()
+    assert "runs every 5 min instead of every 1 min" in status()
     host.run("deploy", "systemd", "--remove")
-    assert "Next backup: this host's timer was removed" in status()
+    assert "Next backup: the timer on this host was removed" in status()
     assert host.run("status")[0]["next_run"] is None
     host.run("deploy", "systemd", "--start")
     assert "deploy systemd" not in status()

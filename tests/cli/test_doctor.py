@@ -189,7 +189,7 @@ def test_a_snapshot_alone_is_judged(tmp_path: Path, capsys: pytest.CaptureFixtur
     path.write_bytes(golden.damaged("05-flip-in-value"))
     status, said = report(tmp_path, capsys, "--snapshot", str(path))
     assert (status, said["cause"]) == (4, "database-damaged")
-    assert said["sentence"].startswith("The snapshot is damaged")
+    assert said["sentence"].startswith("The snapshot is corrupt")
     assert said["next_command"].startswith(f"backstay snapshot verify {path}")
     assert not any(word in json.dumps(said["findings"]) for word in ("member", "data directory"))
     assert doctor(tmp_path, "--snapshot", str(tmp_path / "absent.db")) == 12

@@ -359,7 +359,7 @@ def test_a_copy_of_a_manifest_is_named_before_it_runs(
 @pytest.mark.parametrize(
     ("layout", "command"),
     [
-        ("kubeadm", "sudo systemctl start kubelet   # a recovery needs the kubelet"),
+        ("kubeadm", "sudo systemctl start kubelet   # recovery requires the kubelet"),
         ("systemd", "sudo backstay recover"),
         ("k3s-etcd", "sudo backstay recover --from DATA"),
         ("rke2", "sudo backstay recover --from DATA"),
@@ -393,7 +393,7 @@ def test_a_joining_server_is_not_advised_to_bootstrap_a_cluster(
     put_back_older_database(host.data, 60, tmp_path / "scratch")
     command, _, otherwise = diagnosed(host, monkeypatch).next_command.partition("   # ")
     assert command == "sudo backstay recover --join https://10.0.0.1:2379"
-    assert "only if no other server is left" in otherwise
+    assert "unless all other servers are lost" in otherwise
 
 
 def test_unreadable_files_lead_to_sudo_and_are_not_reported_as_damage(

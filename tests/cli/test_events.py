@@ -120,9 +120,9 @@ def test_the_warning_ends_at_nine_of_ten_keys_and_the_hold_stays(host: Host) -> 
     host.night(delete=SHOP)
     assert host.night(put=[*SHOP[:17], *(f"{key}-new" for key in SHOP[1:])]) == 3
     assert host.night(put=SHOP[:18]) == 0
-    assert "not back: 2 of the configmaps in webshop" in host.out and "18 of 20" in host.told()[-1]
+    assert "still missing: 2 of the configmaps in webshop" in host.out and "18 of 20" in host.told()[-1]
     assert host.run("hold", "remove", "--reason", "pasted from the old warning") == 2
-    assert (host.night(days=2), "not back" in host.out) == (0, False)
+    assert (host.night(days=2), "still missing" in host.out) == (0, False)
     assert [hold["until"] for hold in host.holds()] == [None, None] and host.held_files()
 
 
@@ -252,7 +252,7 @@ def test_pods_and_jobs_without_a_controller_keep_the_hold_but_not_the_warning(ho
     host.night(put=[*bare, elsewhere])
     host.night(delete=[*SHOP, *bare, managed, elsewhere])
     assert host.night(put=SHOP) == 0
-    assert "not back: 9 of the jobs in webshop and 1 of the pods in webshop" in " ".join(host.out.split())
+    assert "still missing: 9 of the jobs in webshop and 1 of the pods in webshop" in " ".join(host.out.split())
     assert [hold["until"] for hold in host.holds()] == [None, None]
     host.night(put=bare)
     assert [bool(hold["until"]) for hold in host.holds()] == [True, True]
@@ -271,5 +271,5 @@ def test_a_run_removes_the_history_that_a_restore_has_secured_a_week_ago(host: H
 def test_a_run_on_a_terminal_breaks_no_command(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("backstay.cli.output.line_wrap.width", lambda: 40)
     host.night(delete=SHOP)
-    assert "  Bring it back:  backstay kube restore -n webshop\n" in host.out
+    assert "  To restore it:  backstay kube restore -n webshop\n" in host.out
     assert "namespace webshop (20 objects) was deleted" not in host.out, "sentences are wrapped"

@@ -50,7 +50,7 @@ def test_verify_takes_a_file_and_has_one_finding_for_a_truncated_one(cli: Reposi
 
 def test_status_names_the_keys_until_they_have_left_the_host(cli: RepositoryCli) -> None:
     status = cli.run("status")
-    assert "operator.key, recovery-near.txt; keys belong on another machine" in cli.out
+    assert "operator.key, recovery-near.txt; move off this host" in cli.out
     for name in ("operator.key", "recovery-near.txt"):
         Path(name).unlink()
     assert cli.run("status") == status
@@ -65,5 +65,5 @@ def test_the_words_of_other_stores_lead_to_put_and_del(cli: RepositoryCli) -> No
 
 def test_doctor_asks_the_configured_cluster_on_a_host_without_an_etcd(cli: RepositoryCli) -> None:
     assert cli.run("doctor") == 4
-    assert "No etcd was found" not in cli.out
+    assert "etcd is not on your PATH" not in cli.out
     assert "127.0.0.1" in cli.out

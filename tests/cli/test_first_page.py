@@ -8,7 +8,7 @@ import pytest
 
 from backstay.cli.app import run
 from backstay.cli.command_table import TABLE
-from backstay.cli.overview import STEPS
+from backstay.cli.overview import JOBS, STEPS
 from backstay.repository.points import selection
 from tests.support.backups.sample_repository import SetClock, small_history
 from tests.support.commands.command_parser import parse_example
@@ -26,7 +26,7 @@ def test_backstay_alone_fits_a_terminal_and_every_command_on_it_parses(capsys: p
         parse_example(line.split())
 
 
-def test_the_help_fits_45_lines_begins_with_the_everyday_verbs_and_names_every_command_or_its_group(
+def test_the_help_fits_45_lines_and_groups_the_common_commands_by_job(
     capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("COLUMNS", "80")
@@ -35,13 +35,14 @@ def test_the_help_fits_45_lines_begins_with_the_everyday_verbs_and_names_every_c
     assert len(page.splitlines()) <= 45
     assert max(map(len, page.splitlines())) <= 80
     headings = re.findall(r"^(\w[\w ]*):$", page, re.MULTILINE)
-    assert headings == ["Every day", *(step for step in STEPS if step != "See that it works"), "More", "Other commands"]
-    everyday = page.partition("Try it:")[0]
-    assert all(f"\n  {verb}  " in everyday for verb in ("status", "list", "backup", "verify", "run"))
-    assert "To test a backup, take `drill`." in everyday
-    assert all(f"\n  {example.path}  " in page for examples in STEPS.values() for example in examples)
-    named = re.findall(r"^  ([\w-]+)", page, re.MULTILINE) + re.findall(r"[\w-]+", page.split("Other commands:")[1])
-    assert {entry.path.split()[0] for entry in TABLE} <= set(named)
+    assert headings == list(JOBS)
+    named = set(re.findall(r"^  (\w[\w-]*(?: [\w-]+)*)(?: \.\.\.)?  ", page, re.MULTILINE))
+    assert {"status", "list", "backup", "verify", "run"} <= named
+    assert {"report", "copy", "recipient", "defragment", "silence"} <= named
+    assert "\n  drill  " in page.partition("Monitor and test backups:")[2].partition("Inspect data:")[0]
+    assert {example.path for examples in STEPS.values() for example in examples} <= named
+    assert named == {name for names in JOBS.values() for name in names}
+    assert "Run `backstay --help-all` to list all commands" in page
 
 
 def test_the_full_help_has_a_line_for_every_command(capsys: pytest.CaptureFixture[str]) -> None:

@@ -39,7 +39,7 @@ def test_a_first_restore_names_each_mistake_and_the_command_after_it(
     said("backup", "near", "--from", files / "backup.db", "--cluster", "shop", status=0)
     forget_daily_keys(tmp_path / "state")
     wanted = ("restore", "near", "--to", "new/")
-    assert "the passphrase is wrong" in said(*wanted, status=7, BACKSTAY_PASSPHRASE="wrong")
+    assert "the passphrase is incorrect" in said(*wanted, status=7, BACKSTAY_PASSPHRASE="wrong")
     assert "none of the given keys" in said("list", "near", status=0, BACKSTAY_PASSPHRASE="wrong")
     assert "--preserve-env" in said(*wanted, status=7, SUDO_USER="nobody")
     secret = next(line for line in Path("kit.txt").read_text().splitlines() if line.startswith("AGE-SECRET-KEY-"))
@@ -49,7 +49,7 @@ def test_a_first_restore_names_each_mistake_and_the_command_after_it(
 
     key = ("--identity", "kit.txt")
     (tmp_path / "old" / "member").mkdir(parents=True)
-    assert "do not move the data" in said("restore", "near", "--to", "old/", *key, status=9)
+    assert "do not move the existing data" in said("restore", "near", "--to", "old/", *key, status=9)
     assert "sudo backstay recover --from restored.db" in said(
         "restore", "near", "--to", "restored.db", *key, "-v", status=0
     )

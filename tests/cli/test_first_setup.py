@@ -12,10 +12,10 @@ from backstay.crypto.key_slots import identity_of
 from backstay.resolve.identities import with_recipient_files
 
 SLIPS = (
-    ("run --config absent.toml --cluster eu --cluster us", "only the last one counts"),
-    ("run --config absent.toml --cluster=eu --once --cluster us", "only the last one counts"),
-    ("config init --schedule nightly", 'write "0 2 * * *" for every night'),
-    ("retention plan near --keep 4", "write 1d:4d to keep 4 daily backups"),
+    ("run --config absent.toml --cluster eu --cluster us", "only the last value is used"),
+    ("run --config absent.toml --cluster=eu --once --cluster us", "only the last value is used"),
+    ("config init --schedule nightly", 'use "0 2 * * *" to run every night'),
+    ("retention plan near --keep 4", "use 1d:4d to keep 4 daily backups"),
     ("retention plan near --keep 6mo:1w,1y:1mo", "write 1w:6mo"),
 )
 
@@ -60,7 +60,7 @@ def test_a_secret_key_among_the_arguments_is_not_repeated(capsys: pytest.Capture
     key = identity_of(bytes(32)).secret
     assert run(["restore", "near", "--identity", "#", "opens", "the", "repository", key], {}) == 2
     said = capsys.readouterr().err
-    assert key not in said and "name of the key file" in said
+    assert key not in said and "path of the key file" in said
 
 
 def test_an_exported_key_of_gpg_is_answered_with_its_import(tmp_path: Path) -> None:

@@ -105,4 +105,4 @@ def test_config_check_warns_of_both(checkout: Checkout) -> None:
     Path("clusters/fra.toml").write_text(configuration("fra", "/srv", KUBEADM))
     printed = checkout.type("config check clusters")
     assert "fra: the backups do not include the control-plane files" in printed
-    assert "fra: the changes between two backups are not saved" in printed
+    assert "fra: changes between backups are not archived" in printed

@@ -23,7 +23,8 @@ def test_the_full_help_lists_commands_under_their_headings(capsys: pytest.Captur
 
 
 @pytest.mark.parametrize(
-    ("arguments", "begin"), [((), "Backups of any etcd"), (("snapshot",), "Usage: backstay snapshot")]
+    ("arguments", "begin"),
+    [((), "Verified backups and disaster recovery"), (("snapshot",), "Usage: backstay snapshot")],
 )
 def test_a_group_alone_shows_where_to_begin(
     arguments: tuple[str, ...], begin: str, capsys: pytest.CaptureFixture[str]
@@ -37,7 +38,7 @@ def test_examples_are_shown_as_written(capsys: pytest.CaptureFixture[str]) -> No
     assert "\nExamples:\n  backstay look here --yes\n" in capsys.readouterr().out
     assert line("look", "--help-all") == 0
     out = capsys.readouterr().out
-    assert "\nConnection (also from BACKSTAY_* and ETCDCTL_* variables):\n" in out
+    assert "\nConnection (also read from BACKSTAY_* and ETCDCTL_* environment variables):\n" in out
     assert "\n  --hex " in out
 
 
@@ -135,7 +136,7 @@ def test_text_of_an_error(capsys: pytest.CaptureFixture[str]) -> None:
         "  where: a.db\n"
         "  why: expected 1\n"
         "    got 2\n"
-        "  next: use another copy of this snapshot; `--skip-hash-check` would restore the damage too\n"
+        "  next: use a different copy of this snapshot. Do not use `--skip-hash-check`, because it would restore the corrupt data\n"
         "  code: trailer-mismatch (backstay explain trailer-mismatch)\n"
     )
 
@@ -166,7 +167,7 @@ def test_an_error_as_json(wish: tuple[str, ...], capsys: pytest.CaptureFixture[s
         "what": "wrong hash",
         "where": "a.db",
         "why": "expected 1\ngot 2",
-        "next": "use another copy of this snapshot; `--skip-hash-check` would restore the damage too",
+        "next": "use a different copy of this snapshot. Do not use `--skip-hash-check`, because it would restore the corrupt data",
         "retryable": False,
         "exit": 4,
     }

@@ -168,9 +168,12 @@ def test_help_never_runs_the_command(capsys: pytest.CaptureFixture[str]) -> None
 @pytest.mark.parametrize(
     ("line", "warning"),
     [
-        ("version -o yaml -o table", "warning: of several -o, only the last one counts\n"),
-        ("-w yaml version -qo table", "warning: of several -o, only the last one counts\n"),
-        ("--password one --password two version", "warning: of several --password, only the last one counts\n"),
+        ("version -o yaml -o table", "warning: -o was given more than once, so only the last value is used\n"),
+        ("-w yaml version -qo table", "warning: -o was given more than once, so only the last value is used\n"),
+        (
+            "--password one --password two version",
+            "warning: --password was given more than once, so only the last value is used\n",
+        ),
         ("version -o table --output=table -q --quiet=true -v=0", ""),
         ("--endpoints a --endpoints b version", ""),
     ],

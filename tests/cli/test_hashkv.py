@@ -73,7 +73,7 @@ def test_a_negative_revision_is_answered_as_etcdutl_answers_it(file: Path, capsy
         (["FILE", "--rev", "999"], 1, "Error: mvcc: required revision is a future revision\n"),
         (["FILE", "--rev", "163", "--as", "3.5.1"], 1, "Error: mvcc: required revision has been compacted\n"),
         (["FILE", "-w", "protobuf"], 4, "not supported as output format"),
-        (["FILE", "--as", "four"], 1, "is not a release"),
+        (["FILE", "--as", "four"], 1, "is not a valid etcd version"),
         ([], 1, "Missing argument"),
         (["absent.db"], 1, "does not exist"),
     ],

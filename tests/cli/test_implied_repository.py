@@ -107,7 +107,7 @@ def test_a_file_with_the_name_of_the_repository_is_not_read_in_its_place(host: H
     Path("old.db").rename("near")
     for line in ("keys", "drill", "kube lost --to new.db"):
         assert host.run(*line.split()) == 2, line
-        assert "also exists in the current directory" in host.err
+        assert "both a repository name and a path in the current directory" in host.err
     assert host.run("keys", "latest") == 0, host.err
 
 
@@ -167,12 +167,12 @@ def test_a_lineage_whose_id_has_no_letter_is_not_taken_for_a_revision(host: Host
                 assert host.json("keys", *words) == host.json("keys", meant)
                 assert host.json("kube", "counts", *words) == host.json("kube", "counts", meant)
         assert host.run("show", "--at", "1700000000000000") != 0
-        assert "there is no backup of revision 1700000000000000" in host.err
+        assert "no backup contains revision 1700000000000000" in host.err
 
 
 def test_two_backups_are_not_taken_for_one(host: Host) -> None:
     assert host.run("restore", host.old, "--at", host.new, "--to", "a.db") == 2
-    assert "you named two backups" in host.err
+    assert "two different backups were specified" in host.err
 
 
 def test_a_misspelled_repository_is_not_taken_for_the_next_argument(host: Host) -> None:
@@ -210,7 +210,7 @@ def test_a_backup_by_hand_stores_the_configured_files_of_its_own_cluster(host: H
 def test_the_repository_of_another_cluster_does_not_get_the_configured_files(host: Host) -> None:
     host.config.write_text(host.config.read_text().replace('["near", "far"]', '["near"]') + OTHER_CLUSTER)
     host.run("backup", "far", "--cluster", "shop")
-    assert "not one of its `repositories`" in host.err
+    assert "not one of the cluster's `repositories`" in host.err
     assert len(host.json("list", "far")) == 2
     assert host.run("restore", "far", "--companions", "back") != 0
     assert not list(Path("back").rglob("token"))
@@ -265,7 +265,7 @@ def test_each_command_that_is_printed_without_its_repository_finds_it() -> None:
 def test_a_result_names_the_copy_that_was_chosen_and_verify_names_the_others(host: Host) -> None:
     assert host.run("verify") == 0
     assert "UTC in near: every byte" in host.out
-    assert "far was not read. To verify it, run `backstay verify far`." in host.out
+    assert "far was not checked. To verify it, run `backstay verify far`." in host.out
     assert host.json("verify", host.far)["not_read"] == ["near"]
     assert host.json("verify", "far")["not_read"] == []
     assert host.run("restore", "--to", "a.db") == 0

@@ -124,7 +124,7 @@ def test_a_continuation_is_imported_incrementally_and_a_fork_starts_a_lineage(
     report = cli.json("import", folder.directory, cli.place)
     lineages = [each["point"].partition("-")[0] for each in report]
     assert lineages[0] == lineages[1] != lineages[2] == lineages[3]
-    assert "history differs" in report[2]["base_reason"]
+    assert "history has diverged" in report[2]["base_reason"]
     # A base each day, because the last one is a day old; but never anew within a day.
     listed = cli.json("list", cli.place, "-i", cli.key)
     assert listed[2]["parent"] == report[1]["point"]

@@ -159,4 +159,4 @@ def test_huge_numbers_and_invalid_utf8_in_arguments_cause_no_crash(
     assert keys(snapshot, "/registry/", "--limit", 1 << 64) == 0
     assert "/registry/leases/n1" in capsys.readouterr().out
     assert run(["kube", "get", str(snapshot), "--prefix", "/regi\udcffstry/"], {}) == 2
-    assert "`/regi\\udcffstry/` has bytes that are not UTF-8" in capsys.readouterr().err
+    assert "`/regi\\udcffstry/` is not valid UTF-8" in capsys.readouterr().err

@@ -70,7 +70,7 @@ def test_one_command_gives_access_to_all_copies_and_one_takes_it_away(copies: Tw
     assert all(all(copies.readable(key, name)) for name in COPIES)
 
     said = copies.hosts.type("recipient", "remove", "audit", "--root-key", copies.kit)
-    assert (said.status, "has copied stay readable" in said.err) == (0, True)
+    assert (said.status, "can still decrypt any copies" in said.err) == (0, True)
     copies.night()
     assert not any(any(copies.readable(key, name)) for name in COPIES)
     assert all(all(copies.readable(copies.key, name)) for name in COPIES)
@@ -84,7 +84,7 @@ def test_a_copy_that_is_away_is_named_and_the_same_command_makes_up_for_it(copie
     ):
         with copies.away("near"):
             said = copies.hosts.type(*command, "--root-key", copies.kit)
-        assert (said.status, "near was left out" in said.err) == (3, True)
+        assert (said.status, "near was skipped" in said.err) == (3, True)
         assert labels(copies, "far") == after != labels(copies, "near")
         copies.hosts.must(*command, "--root-key", copies.kit)
         assert labels(copies, "far") == after == labels(copies, "near")

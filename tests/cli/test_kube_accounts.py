@@ -211,7 +211,7 @@ def test_a_volume_comes_into_another_cluster_retained_and_after_a_question_about
     with mock.patch("click.confirm") as confirm:
         assert [restore(server, source, *words, "--into-other-cluster") for _ in range(2)] == [0, 0]
     (asked,) = confirm.call_args_list
-    assert "old cluster must no longer use" in asked.args[0]
+    assert "old cluster no longer uses" in asked.args[0]
     spec = (server.find("pv", "disk") or {})["spec"]
     assert (spec["persistentVolumeReclaimPolicy"], spec["claimRef"]) == ("Retain", HOLDER)
     assert (server.find("pvc", "data", "shop") or {})["spec"]["volumeName"] == "disk"
@@ -293,7 +293,7 @@ def test_a_cluster_that_stops_answering_is_reported_with_doctor(
     finally:
         has_ended.set()
     said = capsys.readouterr().err
-    assert "the cluster does not answer" in said and "backstay doctor" in said
+    assert "the cluster is not responding" in said and "backstay doctor" in said
 
 
 @pytest.mark.parametrize("words", [("lost", "--from"), ("export", "-o", "-", "--missing-in", "live")])

@@ -73,7 +73,7 @@ def test_diff_shows_what_happened_and_which_fields(
     assert "~ deployments.apps staging/cart" in lines
     assert "    spec.replicas: 2 -> 0" in lines
     assert "+ configmaps staging/after-the-fact" in lines
-    assert "± configmaps staging/settings (deleted and created again)" in lines
+    assert "± configmaps staging/settings (deleted and recreated)" in lines
     assert lines[-1] == "1 created, 2 changed, 1 recreated"
 
 
@@ -144,7 +144,7 @@ def test_export_writes_a_stream_and_reports_omitted_objects(before: Path, capsys
     kinds = {each["kind"] for each in documents}
     assert {"Deployment", "Widget", "ConfigMap"} <= kinds
     assert not {"Secret", "Event", "EndpointSlice", "ControllerRevision"} & kinds - {"EndpointSlice"}
-    assert "it is a Secret (--show-secrets exports it)" in said.err
+    assert "it is a Secret (use --show-secrets to export it)" in said.err
 
 
 def test_export_into_a_directory_appears_whole_or_not_at_all(
@@ -198,9 +198,9 @@ def test_export_says_how_large_objects_and_those_of_new_kinds_are_applied(
     )
     assert kube("export", store, "-o", "-") == 0
     said = capsys.readouterr().err
-    assert "apply it twice" in said
-    assert "widgets.example.com shop/large; a plain `kubectl apply` fails" in said
-    assert "widgets.example.com shop/without; a plain `kubectl apply` would drop their null fields" in said
+    assert "apply the output twice" in said
+    assert "widgets.example.com shop/large; client-side `kubectl apply` would fail" in said
+    assert "widgets.example.com shop/without; client-side `kubectl apply` would drop their null fields" in said
     assert kube("export", store, "-o", tmp_path / "made") == 0
     said = capsys.readouterr().err
     assert f'for stage in {tmp_path}/made/*; do kubectl apply -R -f "$stage"; done' in said
@@ -238,7 +238,7 @@ def test_audit_names_objects_that_need_an_older_key_of_the_service(
     found = {each["subject"]: each for each in json.loads(capsys.readouterr().out)["findings"]}
     secrets = found["secrets (k8s:enc:kms:v2:testkms)"]
     assert secrets["code"] == "kube-old-kms-key"
-    assert "'kek-1', but the newest key is 'kek-2'" in secrets["evidence"]
+    assert "'kek-1' instead of the newest key, 'kek-2'" in secrets["evidence"]
     assert "first-secret-0" not in secrets["evidence"]
 
 

@@ -56,7 +56,7 @@ def test_an_overwrite_leaves_the_policy_retain_and_says_so(
     assert restore(server, source, "--overwrite", how, "-y") == 0
     found = server.find("pv", "disk") or {}
     assert (found["spec"]["persistentVolumeReclaimPolicy"], found["metadata"].get("labels")) == ("Retain", None)
-    assert "persistentvolumes/disk it keeps the policy Retain" in said_by(capsys)
+    assert "persistentvolumes/disk its policy remains Retain" in said_by(capsys)
 
 
 def test_a_volume_that_was_saved_with_retain_is_no_conflict_and_no_patch_ends_that(
@@ -67,10 +67,12 @@ def test_a_volume_that_was_saved_with_retain_is_no_conflict_and_no_patch_ends_th
     source = backup(tmp_path, ROOT, SHOP, claim(), stored)
     restore(server, source, "pvc/data", "pv/disk", "--dry-run")
     said = said_by(capsys)
-    assert "CONFLICT" not in said and "keeps the policy Retain" in said and "shop/data: gets its old data back" in said
+    assert (
+        "CONFLICT" not in said and "policy remains Retain" in said and "shop/data: recovers its original data" in said
+    )
     patch = patch_file(tmp_path, ("PersistentVolume", {"spec": {"persistentVolumeReclaimPolicy": "Delete"}}))
     assert restore(server, source, "--overwrite", "pv/disk", patch, "-y") == 2
-    assert "takes the policy Retain" in said_by(capsys) and server.writes == []
+    assert "removes the Retain policy" in said_by(capsys) and server.writes == []
 
 
 def test_an_overwrite_leaves_the_policy_retain_of_a_snapshot_content(
@@ -103,7 +105,7 @@ def test_a_claim_that_exists_on_another_disk_is_a_conflict_however_its_user_is_s
     assert restore(server, source, *words, *MOVE * moves, "-y") == 3
     said = said_by(capsys)
     assert "Nothing to restore" not in said
-    assert ("shop/data: UNKNOWN: it exists, and has another disk" if name == "disk" else "disk -> spare") in said
+    assert ("shop/data: UNKNOWN: it exists but uses a different disk" if name == "disk" else "disk -> spare") in said
 
 
 def test_a_needed_claim_on_its_old_disk_is_left_alone_whatever_else_has_changed(
@@ -122,7 +124,7 @@ def test_a_needed_claim_that_has_lost_its_volume_gets_it_back_or_is_named(
     put_all(etcd, SHOP, USER, {**claim(), "status": {"phase": "Lost"}})
     source = backup(tmp_path, ROOT, SHOP, USER, claim(), volume(claimRef=HELD))
     restore(server, source, "deployment/db", "--exclude", "pv", "-y")
-    assert "shop/data: UNKNOWN: it exists, and the volume that it names is missing" in said_by(capsys)
+    assert "shop/data: UNKNOWN: the object exists but refers to a volume that is missing" in said_by(capsys)
     assert restore(server, source, "deployment/db", "-y") == 0
     assert (server.find("pv", "disk") or {})["spec"]["claimRef"]["uid"] == HELD["uid"]
 
@@ -134,7 +136,11 @@ def test_lost_compares_the_disk_of_a_recreated_claim(handle: str, status: int, t
     last = backup(tmp_path / "later", SHOP, marked(claim(), uid="new"), marked(volume(handle=handle), uid="new"))
     assert run(["kube", "lost", "--from", str(first), "--to", str(last), "-n", "shop"], {}) == status
     said = said_by(capsys)
-    assert ("volume.csi.volumeHandle: old -> empty" in said) is ("the policy keeps the data" in said) is bool(status)
+    assert (
+        ("volume.csi.volumeHandle: old -> empty" in said)
+        is ("the reclaim policy retains the data" in said)
+        is bool(status)
+    )
 
 
 @pytest.mark.parametrize("holder", [{}, {"claimRef": HOLDER}])
@@ -174,7 +180,9 @@ def test_a_move_names_the_volumes_by_which_the_old_cluster_would_delete_the_data
     with mock.patch("click.confirm") as confirm:
         assert restore(server, source, "-n", "shop", *MOVE) == 0
     for words in (confirm.call_args.args[0], *capsys.readouterr()):
-        is_named = "In the old cluster, set the policy Retain in persistentvolumes/disk" in " ".join(words.split())
+        is_named = "in the old cluster, set the reclaim or deletion policy of persistentvolumes/disk" in " ".join(
+            words.split()
+        )
         assert is_named is (policy == "Delete")
 
 
@@ -195,7 +203,7 @@ def test_data_whose_volume_still_exists_is_not_called_deleted(
     put_all(etcd, SHOP, marked(old, **marks))
     restore(server, backup(tmp_path, ROOT, SHOP, claim(), old), "-n", "shop", "--dry-run")
     said = said_by(capsys)
-    assert "shop/data: UNKNOWN" in said and "persistentVolumeReclaimPolicy to Retain in the volume disk" in said
+    assert "shop/data: UNKNOWN" in said and "persistentVolumeReclaimPolicy to Retain on the volume disk" in said
 
 
 @pytest.mark.extended

@@ -102,7 +102,7 @@ def test_an_object_is_found_by_a_key_as_people_remember_it(shell: Shell) -> None
 
 def test_the_namespace_is_default_and_an_empty_answer_says_where_there_is_more(shell: Shell) -> None:
     assert "No resources found in default namespace; other namespaces have some: production" in shell.get("pods")
-    assert "it is in namespace production: -n production" in shell.get("deploy cart", status=1)
+    assert "it exists in namespace production; use -n production" in shell.get("deploy cart", status=1)
 
 
 def test_labels_fields_and_order_choose_as_kubectl_does(shell: Shell) -> None:
@@ -111,7 +111,7 @@ def test_labels_fields_and_order_choose_as_kubectl_does(shell: Shell) -> None:
     assert shell.get("pods -n production -o name -l", "app in (host, lone),!team").startswith("pod/lone-")
     names = shell.get("pods -n production --sort-by .metadata.name -o name").splitlines()
     assert names == sorted(names)
-    assert "is not a label selector" in shell.get("pods -l a==b==c", status=2)
+    assert "is not a valid label selector" in shell.get("pods -l a==b==c", status=2)
 
 
 def test_templates_and_columns_of_ones_own(shell: Shell) -> None:
@@ -204,5 +204,5 @@ def test_a_missing_object_is_searched_for_elsewhere(tmp_path: Path, capsys: pyte
 def test_invalid_arguments_are_reported(shell: Shell) -> None:
     assert "did you mean pods?" in shell.get("podss", status=2)
     assert "unknown output format 'xml'" in shell.get("pods -o xml", status=2)
-    assert "the command needs a resource type or an etcd key" in shell.get("", status=2)
-    assert "is not a time" in shell.get("pods --age-at yesterday", status=2)
+    assert "a resource type or an etcd key is required" in shell.get("", status=2)
+    assert "is not a valid time" in shell.get("pods --age-at yesterday", status=2)

@@ -305,7 +305,7 @@ def test_the_advice_to_repeat_a_command_names_the_state_that_it_has_read(
     history.put("shop/a", labels={"value": "bad"})
     history.start()
     history.restore("-n", "shop", "cm/a", *words)
-    (state,) = re.findall(r"repeat the command with `--at ([^`]+)`", history.said)
+    (state,) = re.findall(r"run the command again with `--at ([^`]+)`", history.said)
     history.days_pass(1)
     history.delete("shop/a")
     history.start()
@@ -335,7 +335,7 @@ def test_a_helm_release_comes_back_as_it_was_before_helm_marked_it(kept_in: str,
     except Unclear as asked:  # a backup has run since the mark
         history.restore("-n", "shop", "--at", asked.args[-1])
     assert history.value(record) == "deployed"
-    assert "lacks the last version" not in history.said
+    assert "does not contain the latest version" not in history.said
 
 
 @pytest.mark.parametrize(("selector", "is_missed"), [({"app": "web"}, False), ({}, True)])
@@ -361,7 +361,7 @@ def test_the_last_version_of_endpoints_is_missed_only_if_people_write_them(
     history.start()
 
     assert "web" in history.lost("-n", "shop")
-    assert ("lacks the last version of endpoints" in history.said) is is_missed
+    assert ("does not contain the latest version of endpoints" in history.said) is is_missed
 
 
 def test_a_quiet_namespace_is_searched_without_opening_each_backup(history: History) -> None:
@@ -406,7 +406,7 @@ def test_an_accident_that_may_begin_in_a_locked_backup_is_not_restored_in_part_w
     keyless.start()
     with pytest.raises(KeyNeeded) as asked:
         keyless.restore("-n", "shop")
-    assert "the beginning of the accident" in keyless.said
+    assert "the start of the incident" in keyless.said
     assert keyless.lost("--at", *asked.value.args) >= {"b"}
 
 

@@ -19,7 +19,7 @@ from tests.support.samples import kubernetes_cases
 
 pytestmark = pytest.mark.slow
 
-NOT_SEARCHED = "the values of Secrets were not searched; to search them, remove --skip-secrets\n"
+NOT_SEARCHED = "Secret values were not searched; remove --skip-secrets to include them\n"
 
 
 @pytest.fixture(scope="module")
@@ -107,7 +107,7 @@ def test_a_text_is_found_wherever_it_stands(shell: Shell) -> None:
         ("prioritylevelconfigurations", "metadata.name"),
     }
     assert shell.json("search", "flowschemas", "ORCHID-QUEUE", "--ignore-case")
-    assert shell.text("search", "no-such-text-anywhere", status=1) == "no object matches\n"
+    assert shell.text("search", "no-such-text-anywhere", status=1) == "no matching objects found\n"
 
 
 def test_labels_fields_and_paths_are_found(shell: Shell) -> None:
@@ -117,7 +117,7 @@ def test_labels_fields_and_paths_are_found(shell: Shell) -> None:
     }  # fmt: skip
     images = shell.json("search", "deploy", "--jsonpath", ".spec.template.spec.containers[*].image", "-n", "production")
     assert "registry.example.com/shop/cart:3.4" in {hit["value"] for hit in images}
-    assert "the command needs one text to search for" in shell.text("search", status=2)
+    assert "exactly one search string is required" in shell.text("search", status=2)
 
 
 def test_a_search_finds_but_does_not_show_what_a_secret_holds(shell: Shell) -> None:
@@ -130,7 +130,7 @@ def test_a_search_finds_but_does_not_show_what_a_secret_holds(shell: Shell) -> N
     plain = base64.b64decode(value).decode()
     assert {(hit["path"], hit["value"]) for hit in shell.json("search", plain)} == {("data.pass", "<redacted>")}
     assert shell.json("search", plain[1:], "--show-secrets")[0]["value"] == value
-    assert "no object matches" in shell.text("search", "no-such-text-anywhere", "--show-secrets", status=1)
+    assert "no matching objects found" in shell.text("search", "no-such-text-anywhere", "--show-secrets", status=1)
     found = shell.text("search", "secrets", "--jsonpath", ".data", "-n", "production")
     assert value not in found and "redacted" in found
     assert value not in shell.text("search", "opaque", "--history")
@@ -160,7 +160,7 @@ def test_deletions_are_part_of_a_life_and_deleted_objects_have_one(shell: Shell,
     again = next(past for past in deleted if past.key in alive)
     events = [each["event"] for each in shell.json("history", again.key.decode())]
     assert "deleted" in events[:-1] and events[events.index("deleted") + 1] == "created"
-    assert "has no stored revision" in shell.text("history", "pod", "never-there", status=1)
+    assert "no stored revisions were found" in shell.text("history", "pod", "never-there", status=1)
     assert "only one object" in shell.text("history", "pods", status=2)
 
 
@@ -192,7 +192,7 @@ def test_kubectl_finds_us_as_its_plugin(snapshot: str) -> None:
 
 def test_a_name_in_many_namespaces_says_how_many_are_not_listed(shell: Shell) -> None:
     said = shell.text("export", "configmap/kube-root-ca.crt", "-o", "-", status=2)
-    assert "8 configmaps have the name kube-root-ca.crt" in said
+    assert "8 configmaps are named kube-root-ca.crt" in said
     assert "and 3 more" in said
 
 

@@ -54,7 +54,7 @@ def test_an_excluded_object_is_neither_restored_nor_pruned_and_what_needs_it_is_
     assert restore(server, source, *words, "-y", "--wait", "1h") == 3
     said = capsys.readouterr().err
     assert f"it needs CustomResourceDefinition orders.{GROUP}, which is missing and excluded" in said
-    assert "PriorityClass high is missing and excluded, but Deployment shop/web refers to it" in said
+    assert "Deployment shop/web refers to PriorityClass high, which is missing from the cluster and excluded" in said
     written = {path.partition("?")[0].rpartition("/")[2] for method, path in server.writes if method != "PATCH"}
     assert written == {"selfsubjectaccessreviews", "namespaces", "secrets", "replicasets", "deployments"}
     assert server.find("namespace", "test") is None
@@ -67,10 +67,10 @@ def test_the_plan_shows_a_patch_and_the_check_expects_it(
     source, file = backup(tmp_path, *ALL, DISK, ON_DISK, pod), tmp_path / "patches.yaml"
     file.write_text(PATCHES)
     assert restore(server, source, "deployments", "-y", "--patch", str(file)) == 2
-    assert "fits none" in capsys.readouterr().err and server.writes == []
+    assert "does not match any" in capsys.readouterr().err and server.writes == []
     assert [restore(server, source, "-n", "shop", "-y", "--patch", str(file)) for _ in range(2)] == [0, 0]
     said = capsys.readouterr().err
-    assert "spec.replicas: 2 -> 0" in said and "shop/data: EMPTY: the patch separates it from its volume" in said
+    assert "spec.replicas: 2 -> 0" in said and "shop/data: EMPTY: the patch unbinds it from its volume" in said
     assert "data.p: <redacted" in said and "Y2hhbmdlZA" not in said and "1 pod" not in said
     assert (server.find("secret", "order-password", "shop") or {})["data"] == {"p": "Y2hhbmdlZA=="}
     assert restore(server, source, "-n", "shop", "--dry-run") == 3
@@ -121,7 +121,7 @@ def test_a_patch_leaves_the_objects_that_exist_unless_they_are_named(
 
     assert restore(server, source, "deployments", patch, "-y") == 3 and replicas() == [2, 3, 0]
     said = capsys.readouterr().err
-    assert "why: deployments.apps/api, deployments.apps/cache\n" in said and "all of this type" not in said
+    assert "why: deployments.apps/api, deployments.apps/cache\n" in said and "all objects of this type" not in said
     assert restore(server, source, "deployment/web", "--overwrite", "deployment/web", patch, "-y") == 0
     assert replicas() == [0, 3, 0]
 
@@ -133,7 +133,7 @@ def test_a_patch_without_a_target_warns_if_it_fits_several_objects(
     (tmp_path / "patch").write_text("- patch: {kind: ConfigMap, metadata: {name: app}, data: {a: b}}")
     assert restore(server, source, f"--patch={tmp_path / 'patch'}", "--dry-run") == 0
     assert run(["kube", "export", str(source), f"--patch={tmp_path / 'patch'}", "-o", "-"], {}) == 0
-    assert capsys.readouterr().err.count("has no target, and fits 2 objects") == 2
+    assert capsys.readouterr().err.count("has no target and matches 2 objects") == 2
 
 
 def test_an_added_object_that_a_patch_or_an_excluded_object_refers_to_is_not_pruned(
@@ -159,7 +159,7 @@ def test_the_warnings_about_a_copy_describe_the_patched_objects(
     source = backup(tmp_path, ROOT, SHOP, *objects)
     assert restore(server, source, "-n", "shop", "--to-namespace", "copy", patch, "--dry-run") == 0
     said = capsys.readouterr().err
-    assert "is suspended" not in said and "still points to shop in data.b" in said
+    assert "is suspended" not in said and "still refers to shop in data.b" in said
 
 
 def test_an_export_takes_a_patch_for_fields_that_only_the_backup_has(

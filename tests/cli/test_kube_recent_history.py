@@ -51,7 +51,7 @@ def test_a_host_that_cannot_write_keeps_the_history_and_says_how_to_save_it(
     day.environment["BACKSTAY_STATE_DIR"] = str(tmp_path / "laptop")
     monkeypatch.setattr(Call, "confirm", mock.Mock(side_effect=KeyboardInterrupt))
     day.restore("near -n shop --identity key", errors.Interrupted.kind.exit_status)
-    (revision,) = re.findall(r"as SOURCE, with --at (\d+)", day.said)
+    (revision,) = re.findall(r"as SOURCE and add --at (\d+)", day.said)
     day.run(command_in(next(said for said in day.said.splitlines() if "snapshot save" in said)))
     monkeypatch.setattr(Call, "confirm", lambda *_: day.compact())
     day.restore("near -n shop --identity key")

@@ -99,7 +99,7 @@ def test_a_terminal_does_not_offer_an_object_whose_controller_may_clean_up(
     put_all(etcd, new_claim(finalizers=["example.com/wipe"]))
     with mock.patch("sys.stdin.isatty", return_value=True), mock.patch("click.confirm"):
         assert restore(server, source, "-n", "shop") == 3
-    assert not server.writes and "first stop the controller of example.com/wipe" in capsys.readouterr().err
+    assert not server.writes and "first stop the controller for example.com/wipe" in capsys.readouterr().err
 
 
 def test_the_plan_names_the_ephemeral_volumes_that_go_with_a_pod(
@@ -108,7 +108,7 @@ def test_the_plan_names_the_ephemeral_volumes_that_go_with_a_pod(
     volumes = [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}, {"name": "cache", "ephemeral": {}}]
     put_all(etcd, made("Pod", "db", spec={"nodeName": "w1", "volumes": volumes}))
     restore(server, source, *REPLACE, "--dry-run")
-    assert "shop/db-cache: this ephemeral claim is deleted with its Pod" in capsys.readouterr().out
+    assert "shop/db-cache: this ephemeral PVC is deleted with its pod" in capsys.readouterr().out
 
 
 def test_a_repeated_command_has_the_way_back_for_what_the_first_run_has_overwritten(

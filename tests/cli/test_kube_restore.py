@@ -67,7 +67,7 @@ def test_a_deleted_namespace_is_restored_with_its_dependencies(
     }  # fmt: skip
 
     assert restore(server, source, "-n", "shop", "-y") == 0
-    assert "9 objects restored, 9 of them as in the backup" in capsys.readouterr().out
+    assert "9 objects restored, 9 matching the backup" in capsys.readouterr().out
     order, password = server.find("orders", "first", "shop"), server.find("secret", "order-password", "shop")
     assert order is not None and password is not None
     assert order["status"] == {"invoice": "2026-0815"}
@@ -118,7 +118,10 @@ def test_a_field_that_no_update_can_change_needs_a_deletion(
     assert restore(server, source, "-n", "shop", "-y", "--overwrite", "svc/db") == 3
     assert restore(server, source, "-n", "shop", "--dry-run", "--overwrite", "svc/db") == 3
     said = " ".join(capsys.readouterr().err.split())
-    assert "then add --replace services/db" in said and "it loses its present addresses" in said
+    assert (
+        "then add --replace services/db" in said
+        and "its current addresses and any load balancer will be released" in said
+    )
     assert "--replace services/db`" not in said, "no printed command takes its address from a Service"
 
 
@@ -133,7 +136,7 @@ def test_a_claim_is_not_offered_for_replacement_unless_it_gets_its_old_volume(
     server.store.create({**again, "spec": {"storageClassName": "fast"}}, "shop")
     assert restore(server, source, "-n", "shop", "-y", "--overwrite", "pvc/db") == 3
     said = " ".join(capsys.readouterr().err.split())
-    assert "only to get its old volume back" in said and "--replace" not in said
+    assert "only if the replacement can be bound to the original volume" in said and "--replace" not in said
 
 
 def test_only_a_namespace_that_gets_objects_is_waited_for(
@@ -159,7 +162,7 @@ def test_an_object_that_names_the_former_uid_of_another_one_is_named(
         restore(server, backup(tmp_path, ROOT, SHOP, DEFINITION, order, remote, other), "-n", "shop", "--dry-run") == 0
     )
     said = capsys.readouterr().out
-    assert "configmaps/remote -n shop has the former uid of Order shop/first" in said
+    assert "configmaps/remote -n shop contains the old UID of Order shop/first" in said
     assert "configmaps/other" not in said
 
 
@@ -230,9 +233,9 @@ def test_volumes_that_were_kept_are_freed_and_others_are_called_empty(
     server.store.create(kept, "")
     assert restore(server, source, "-n", "shop", "-y") == 0
     said = capsys.readouterr().err
-    assert "shop/kept: gets its old data back\n" in said
-    assert "shop/lost: EMPTY: the reclaim policy has told the storage" in said
-    assert "shop/forgotten: gets its old data back if the storage still has the disk" in said
+    assert "shop/kept: recovers its original data\n" in said
+    assert "shop/lost: EMPTY: the reclaim policy has triggered the deletion" in said
+    assert "shop/forgotten: recovers its original data through a recreated volume, if the disk still exists" in said
     freed, again = server.find("pv", "pv-kept"), server.find("pv", "pv-forgotten")
     assert freed is not None and again is not None
     assert (
@@ -290,7 +293,7 @@ def test_a_user_without_the_rights_learns_it_before_anything_is_written(
 
     server.refuse = review
     assert restore(server, source, "-n", "shop", "-y") == 7
-    assert "you may not create secrets in shop, patch secrets in shop" in capsys.readouterr().err
+    assert "you are not allowed to create secrets in shop, patch secrets in shop" in capsys.readouterr().err
     assert server.find("namespace", "shop") is None
 
 
@@ -340,7 +343,7 @@ def test_an_interrupted_restore_explains_how_to_continue(server: SmallApiServer,
         running.send_signal(signal.SIGINT)
         _, said = running.communicate(timeout=30)
     assert running.returncode == 130
-    assert "run the same command again to restore the others" in said
+    assert "rerun the command to restore the remaining objects" in said
 
 
 def test_restore_selects_by_absence_in_a_later_backup_and_by_label(
@@ -369,7 +372,7 @@ def test_an_object_that_cannot_be_read_is_named_if_the_cluster_lacks_it(
     server.store.create({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "there"}}, "shop")
     assert restore(server, source, "-n", "shop", "-y") == 3
     said = capsys.readouterr().err
-    assert "secrets/gone: it could not be decoded (an encrypted one needs --encryption-config)" in said
+    assert "secrets/gone: it could not be decoded (encrypted objects require --encryption-config)" in said
     assert "secrets/there" not in said
     assert server.find("configmap", "app", "shop") is not None
 
@@ -392,11 +395,11 @@ def test_no_value_of_a_secret_is_printed(
 def test_without_a_kubeconfig_nothing_is_asked(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     source = backup(tmp_path, ROOT)
     assert run(["kube", "restore", str(source), "--dry-run"], {"HOME": str(tmp_path)}) == 8
-    assert "there is no kubeconfig" in capsys.readouterr().err
+    assert "no kubeconfig was found" in capsys.readouterr().err
     empty = tmp_path / "kubeconfig"
     empty.write_text("contexts: [{name: a}, {name: b}]\n")
     assert run(["kube", "restore", str(source), "--kubeconfig", str(empty), "--context", "c"], {}) == 8
-    assert "the contexts are: a, b" in capsys.readouterr().err
+    assert "available contexts: a, b" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize("has_controllers", [True, False])
@@ -426,7 +429,9 @@ def test_a_deleted_node_is_named_and_is_written_only_on_request(
 ) -> None:
     source = backup(tmp_path, ROOT, made("Node", "worker"))
     assert restore(server, source, "-y") == 3
-    assert "nodes/worker: its kubelet registers it at its next start" in capsys.readouterr().err
+    assert (
+        "nodes/worker: the kubelet will register this node the next time the kubelet starts" in capsys.readouterr().err
+    )
     assert restore(server, source, "node/worker", "-y") == 0
     assert server.find("node", "worker") is not None
 
@@ -468,9 +473,7 @@ def test_an_object_that_is_being_deleted_is_a_loss_with_its_finalizers(
     held = {"finalizers": ["resources-finalizer.argocd.argoproj.io"]}
     source = backup(tmp_path, ROOT, SHOP, made("ConfigMap", "apps", metadata=held))
     put(etcd, SHOP, made("ConfigMap", "apps", metadata=held | {"deletionTimestamp": "2026-12-24T18:30:00Z"}))
-    words = (
-        "held by resources-finalizer.argocd.argoproj.io: if Argo CD runs, it deletes everything that the application"
-    )
+    words = "held by resources-finalizer.argocd.argoproj.io: if Argo CD is running, it deletes everything that the application"
     assert run(["kube", "lost", "--from", str(source), "--endpoints", etcd.endpoint], {}) == 3
     assert f"- configmaps shop/apps (is being deleted)\n    {words}" in capsys.readouterr().out
     assert restore(server, source, "--dry-run") == 3
@@ -632,7 +635,7 @@ def test_a_copy_takes_nothing_of_the_original_and_names_what_points_there(
     for _ in range(2):
         assert restore(server, source, "-n", "shop", "--to-namespace", "copy", "-y") == 0
     said = capsys.readouterr().err
-    assert "secrets/db -n copy still points to shop in data.url" in said and "postgres" not in said
+    assert "secrets/db -n copy still refers to shop in data.url" in said and "postgres" not in said
     assert "ingresses.networking.k8s.io/web -n copy  it is not copied" in said and "EMPTY" in said
     assert not any("shop" in path or "disk" in path for _, path in server.writes)
     copies = [
@@ -771,7 +774,7 @@ def test_nothing_is_pruned_for_a_data_directory_with_a_damaged_log(
     put_all(etcd, SHOP, CONFIG)
     source = golden.unpack("damaged-dirs/3.5.35-middle-flip", tmp_path / "data")
     assert restore(server, source, "-n", "shop", "--prune", "-y") == 2
-    assert "it is damaged (log-damaged)" in capsys.readouterr().err and server.writes == []
+    assert "it is corrupt (log-damaged)" in capsys.readouterr().err and server.writes == []
 
 
 def test_a_backup_that_lacks_an_older_object_prunes_only_what_is_named(
@@ -783,7 +786,7 @@ def test_a_backup_that_lacks_an_older_object_prunes_only_what_is_named(
     entries = [(key_of(each).encode(), json.dumps(each).encode()) for each in (ROOT, SHOP)]
     source = write_store(tmp_path / "backup.db", [*entries, *((b"/other/%d" % n, b"") for n in range(revision))])
     assert restore(server, source, "-n", "shop", "--prune", "-y") == 3
-    assert "older than the backup" in capsys.readouterr().err and server.writes == []
+    assert "was created before the backup" in capsys.readouterr().err and server.writes == []
     assert restore(server, source, "-n", "shop", "--prune", "-y", "cm/app") == 0
 
 
@@ -855,7 +858,7 @@ def test_an_overwritten_claim_on_another_volume_is_not_as_in_the_backup(
     put_all(etcd, SHOP, made("PersistentVolumeClaim", "data", spec={"volumeName": "empty"}, metadata={"uid": "new"}))
     source, words = backup(tmp_path, ROOT, SHOP, disk, claim), ("-n", "shop", "--overwrite", "pvc/data")
     assert [restore(server, source, *words, how) for how in ("--dry-run", "-y")] == [3, 3]
-    assert "1 object restored, 0 of them as in the backup" in capsys.readouterr().out
+    assert "1 object restored, 0 matching the backup" in capsys.readouterr().out
 
 
 @pytest.mark.extended

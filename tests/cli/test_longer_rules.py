@@ -82,7 +82,7 @@ def test_the_next_host_brings_the_backups_back_without_an_alert(
         forget_policy(hosts)
     edit(hosts, *LONGER[change])
     assert not is_disputed(hosts)
-    assert "the retention rules keep them now: 1" in hosts.must("run", "--now", "-v")
+    assert "the retention rules now keep them: 1" in hosts.must("run", "--now", "-v")
     hosts.must("run", "--now", host="cp2")
     assert before <= {backup["id"] for backup in hosts.backups(extra=False)}
     for host in HOSTS:

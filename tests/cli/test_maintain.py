@@ -58,7 +58,9 @@ class Host:
         return {found["code"] for found in said["findings"]} - expected
 
     def subjects(self) -> list[str]:
-        found = [alert["text"].partition("\n")[0] for alert in self.alerts if "Still on" not in alert["text"]]
+        found = [
+            alert["text"].partition("\n")[0] for alert in self.alerts if "Still unresolved on" not in alert["text"]
+        ]
         self.alerts.clear()
         return found
 
@@ -116,7 +118,7 @@ def test_the_host_drills_and_deletes_and_cannot_read_yesterday(host: Host) -> No
     (host.root / "operator.key").rename(host.root / "safe.key")
     said = host.nights(5)["maintenance"]
     assert (said["restored"]["level"], said["deleted"]) == ("rebuilt", 1)
-    assert said["waiting"][0]["why"].startswith("marked at 2022-06-06 02:00, and can be brought back until ")
+    assert said["waiting"][0]["why"].startswith("marked for deletion at 2022-06-06 02:00; can be undeleted until ")
     assert not host.findings(status=0)
     assert len(list((host.root / "near").glob("runs/*/base/*/*/*/*"))) == 4
     yesterday = host.run("list", "near")[-2]["id"]
@@ -132,7 +134,7 @@ def test_a_backup_after_midnight_is_a_full_one_so_that_the_host_can_drill_it(hos
         (said,) = host.run("run", "--now")["copies"]
         assert said["maintenance"]["restored"]["point"] == said["point"]
         notes.append(said["note"])
-    assert notes[1:] == ["", "a full backup, because it is the first one with today's key"]
+    assert notes[1:] == ["", "a full backup, because it is the first backup encrypted with today's key"]
 
 
 @pytest.mark.extended
@@ -141,7 +143,7 @@ def test_without_the_line_nothing_is_deleted_and_status_names_it(host: Host) -> 
     assert host.nights(8)["maintenance"] is None
     assert len(list((host.root / "near").glob("runs/*/base/*/*/*/*"))) == 8
     assert host.findings() == {"deletion-overdue", "rto-unmeasured"}
-    assert "`maintain = true` below [clusters.etcd]" in " ".join(host.run("status", status=3, text=True).split())
+    assert "`maintain = true` under [clusters.etcd]" in " ".join(host.run("status", status=3, text=True).split())
     host.edit("#  # this host", "maintain = true #")
     assert host.nights(1)["maintenance"]["deleted"] == 5
     assert not host.findings(status=0)
@@ -205,12 +207,12 @@ def test_a_failed_drill_alerts_and_stops_deletion_until_one_passes(host: Host, m
     broken.write_text('#!/bin/sh\n[ "$1" = --version ] && echo "etcd Version: 3.6.0" || echo "panic: bad page"\n')
     broken.chmod(0o755)
     said = host.nights(2, status=4)["maintenance"]
-    assert (said["deleted"], said["waiting"][0]["why"]) == (0, "until a drill has passed again")
+    assert (said["deleted"], said["waiting"][0]["why"]) == (0, "until the next successful drill")
     assert host.findings(status=4) == {"drill-failed"}
-    assert host.subjects() == ["Backups of etcd fail their checks"]
+    assert host.subjects() == ["Backup verification failed for etcd"]
     broken.unlink()
     assert host.nights(1)["maintenance"]["deleted"] == 3
-    assert (host.subjects(), host.findings(status=0)) == (["Backups of etcd pass their checks again"], set())
+    assert (host.subjects(), host.findings(status=0)) == (["Backup verification for etcd is passing again"], set())
 
     def killed(*_: object) -> None:
         raise KeyboardInterrupt
@@ -220,7 +222,7 @@ def test_a_failed_drill_alerts_and_stops_deletion_until_one_passes(host: Host, m
         host.run("run", "--now", status=130)
     host.now += timedelta(hours=1)
     assert not host.run("run", "--once")["due"], "the backup counts"
-    assert "ended during its drill" in host.alerts[0]["text"]
+    assert "interrupted during a restore test" in host.alerts[0]["text"]
 
 
 @pytest.mark.extended
@@ -238,7 +240,7 @@ def test_changing_the_retention_is_never_reported_as_an_attack(host: Host) -> No
     host.run("retention", "apply", "near", "--plan", plan["hash"], *allow)
     said = host.run("retention", "sweep", "near", text=True)
     assert "0 backups were deleted" in said
-    assert "can be brought back until 2022-06-10 02:00 UTC" in said
+    assert "can be undeleted until 2022-06-10 02:00 UTC" in said
     assert len(host.run("retention", "sweep", "near", "--grace", 0)["points"]) == 5
     assert not host.nights(1)["findings"]
     assert host.subjects() == [
@@ -253,7 +255,7 @@ def test_marks_that_this_host_has_not_made_are_reported_and_delete_nothing(host:
     rules = ("--keep", "1d:1d", "--all-within", "1d", "--allow", "many-points")
     plan = host.run("retention", "plan", "near", *rules)["hash"]
     host.run("retention", "apply", "near", "--plan", plan, *rules, status=9)
-    assert "the rules in backstay.toml keep 3 of the backups" in host.err
+    assert "the retention rules in backstay.toml require (3 in total)" in host.err
 
     elsewhere = host.root / "elsewhere"
     shutil.copytree(host.root / "state", elsewhere / "state")
@@ -262,9 +264,9 @@ def test_marks_that_this_host_has_not_made_are_reported_and_delete_nothing(host:
     host.run("retention", "apply", host.root / "near", "--plan", plan, *rules, *other)
     said = host.nights(2, status=3)["maintenance"]
     assert said["deleted"] == 0
-    assert said["waiting"][1]["why"] == "the policy keeps it: daily 7 of 30, at least until 2022-07-03 00:00 UTC"
+    assert said["waiting"][1]["why"] == "retained by the policy: daily 7 of 30, at least until 2022-07-03 00:00 UTC"
     assert host.findings() == {"points-disputed"}
-    assert "Old backups of etcd are not deleted as planned" in host.subjects()
+    assert "Backup retention is failing for etcd" in host.subjects()
 
 
 def test_in_a_shared_repository_each_cluster_is_swept_by_its_own_rules(host: Host, etcd: Etcd) -> None:
@@ -280,7 +282,7 @@ def test_in_a_shared_repository_each_cluster_is_swept_by_its_own_rules(host: Hos
     rules = ("--keep", "1d:1d", "--all-within", "1d", "--allow", "many-points")
     plan = host.run("retention", "plan", "near", *rules)["hash"]
     host.run("retention", "apply", "near", "--plan", plan, *rules, status=9)
-    assert "the rules in backstay.toml keep 3 of the backups" in host.err
+    assert "the retention rules in backstay.toml require (3 in total)" in host.err
 
     (host.root / "empty.toml").write_text("")
     host.run("retention", "apply", host.root / "near", "--plan", plan, *rules, "--config", host.root / "empty.toml")

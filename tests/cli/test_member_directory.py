@@ -27,7 +27,7 @@ def test_the_database_alone_says_where_its_log_is(member: Path, capsys: pytest.C
     assert run(["keys", str(member / "snap/db"), "--count"], {}) == 0
     said = capsys.readouterr()
     assert said.out == "23\n"
-    assert f"to read both, specify the data directory `{member.parent}`" in said.err
+    assert f"to include them, specify the data directory `{member.parent}`" in said.err
 
 
 def test_doctor_finds_nothing_missing_in_a_sound_member(member: Path, capsys: pytest.CaptureFixture[str]) -> None:

@@ -16,5 +16,5 @@ def test_kube_lost_names_the_endpoint_and_offers_no_restore(
     run(["put", "color", "blue"], etcd.environment)
     assert run(["kube", "lost", "--from", str(tmp_path / "backup.db")], etcd.environment) == 3
     printed = capsys.readouterr()
-    assert f"{etcd.endpoint} looks like another cluster" in printed.err
+    assert f"{etcd.endpoint} appears to be a different cluster" in printed.err
     assert "bring it back" not in printed.out

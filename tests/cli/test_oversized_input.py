@@ -260,4 +260,4 @@ def test_the_list_of_files_in_an_archive_is_limited(tmp_path: Path, archive: str
     ARCHIVES[archive](tmp_path / "input.gz")
     outcome = measured(tmp_path, "keys", "input.gz")
     assert "code: backup-unpackable" in outcome.text
-    assert "its list of files" in outcome.text or "its global header" in outcome.text
+    assert "its file index" in outcome.text or "its global header" in outcome.text

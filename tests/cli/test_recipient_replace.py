@@ -60,7 +60,7 @@ def test_the_new_keys_open_all_backups_and_the_old_ones_open_and_grant_nothing(
 
     said = copies.replace()
     assert said.status == 0, said.err
-    assert "the credentials of storages and hosts" in said.out
+    assert "any storage and host credentials" in said.out
     assert {file.stat().st_mode & 0o777 for file in (copies.new_kit, copies.new_key)} == {0o600}
     copies.hosts.must("recipient", "test", "-i", copies.new_kit, "--root-key", copies.new_kit, host="laptop")
     copies.night()
@@ -171,7 +171,7 @@ def test_the_archive_of_a_revoked_host_stays_readable(copies: TwoCopies) -> None
 def test_a_copy_that_was_away_keeps_the_old_keys_until_the_command_is_repeated(copies: TwoCopies) -> None:
     with copies.away("far"):
         said = copies.replace()
-    assert (said.status, "keep the old keys" in said.err, "none with the old ones" in said.out) == (3, True, False)
+    assert (said.status, "keep the old keys" in said.err, "none with the old keys" in said.out) == (3, True, False)
     kit = copies.new_kit.read_text()
     assert str(copies.root / "far") in kit
     copies.night()

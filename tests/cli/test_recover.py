@@ -65,7 +65,7 @@ def test_the_plan_is_printed_and_nothing_is_changed(
     assert out.startswith("Plan (nothing was changed)\n")
     assert "stop kube-apiserver, kube-controller-manager, kube-scheduler, etcd" in out
     assert "SECONDS" in out
-    assert "no etcd program was found on this host (specify one with --etcd)" in out
+    assert "no etcd binary was found on this host (specify one with --etcd)" in out
     assert recover(node.root, "--from", snapshot, "--dry-run", "-o", "json") == 0
     plan = json.loads(capsys.readouterr().out)
     assert plan["cluster_name"] == MEMBER_NAME
@@ -110,7 +110,7 @@ def test_the_whole_story_on_the_command_line(
         labels = [line.partition(":")[0] for line in summary.splitlines()]
         assert labels == ["Restores", "Loses", "Restarts", "Old data"]
         assert "Proven by:   a drill with a real etcd" in said.out
-        assert "\nLost: 1 revision, as the old data shows" in said.out
+        assert "\nLost: 1 revision, according to the old data" in said.out
         assert "/registry/pods/default/late" in said.out
         assert "systemctl restart kubelet" in said.out
         plane.wait_ready()
@@ -134,7 +134,7 @@ def test_missing_write_permission_leads_to_sudo(
     monkeypatch.setattr(os, "access", lambda path, mode: not mode & os.W_OK)
     status, said = refusal(node.root, capsys, "--from", snapshot)
     assert status == ExitStatus.KEY_OR_PERMISSION
-    assert "next: run the same command with sudo" in said
+    assert "next: rerun the command with sudo" in said
 
 
 @pytest.mark.parametrize("name", ["etcd", "kube-apiserver"])
@@ -157,7 +157,7 @@ def test_a_manifest_that_was_moved_away_is_missed(
     (node.manifests / "kube-apiserver.yaml").unlink()
     status, said = refusal(node.root, capsys, "--from", snapshot)
     assert status == ExitStatus.USAGE
-    assert f"move etcd's manifest back to {node.manifests / 'etcd.yaml'}" in said
+    assert f"move the etcd manifest back to {node.manifests / 'etcd.yaml'}" in said
 
 
 def test_one_of_two_data_directories_must_be_specified(
@@ -186,7 +186,7 @@ def test_a_directory_on_which_etcd_waits_for_a_majority_is_freed_by_standing_by(
         fcntl.flock(held, fcntl.LOCK_EX)
         status, said = refusal(node.root, capsys, "--from", node.data)
     assert status == errors.DirectoryInUse.kind.exit_status
-    assert "stop the control plane of this host with `sudo backstay recover --stand-by --for" in said
+    assert "stop the control plane with `sudo backstay recover --stand-by --for" in said
 
 
 def test_every_other_member_must_be_accounted_for(
@@ -197,12 +197,12 @@ def test_every_other_member_must_be_accounted_for(
     node.write_manifest("etcd", [*command, peers])
     status, said = refusal(node.root, capsys, "--from", snapshot)
     assert status == ExitStatus.REFUSED
-    assert "etcd on second could start again and continue the old cluster" in said
+    assert "etcd on second could restart and resume the old cluster" in said
     assert "--gone second" in said
     assert sorted(each.stem for each in node.manifests.iterdir()) == sorted(STOP_ORDER)
     assert recover(node.root, "--from", snapshot, "--plan", "-v") == 0
     plan = " ".join(capsys.readouterr().out.split())
-    assert "until second have joined, everything depends on this disk" in plan
+    assert "cannot survive a disk failure until second have joined" in plan
 
 
 def test_a_damaged_snapshot_is_refused_before_anything_stops(
@@ -222,8 +222,8 @@ def test_a_full_disk_is_refused_before_anything_stops(
     monkeypatch.setattr(LocalHost, "disk", lambda self, path: full)
     status, said = refusal(node.root, capsys, "--from", snapshot, "--yes")
     assert status == ExitStatus.STORAGE
-    assert "has too little free space for the restored data" in said
-    assert "next: make room on this disk" in said
+    assert "not enough disk space for the restored data" in said
+    assert "next: free up space on this disk" in said
     assert not node.path(DIRECTORY).exists()
 
 
@@ -234,7 +234,7 @@ def test_a_full_disk_is_refused_before_anything_stops(
         (("--resume", "--rollback"), "--resume and --rollback cannot be combined"),
         (("--from", "x", "--resume"), "--from and --resume cannot be combined"),
         (("--resume",), "no interrupted recovery"),
-        (("--rollback",), "no recovery that could be undone"),  # and no question before that is said
+        (("--rollback",), "no recovery to roll back"),  # and no question before that is said
         (("--from", "no-such-file"), "does not exist"),
     ],
 )

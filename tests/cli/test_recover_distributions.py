@@ -208,7 +208,9 @@ def test_the_json_in_which_rancher_sets_the_server_is_edited_too(
     for command, expected in ((away, others), (back, settings)):
         subprocess.run(["sh", "-c", command.removeprefix("sudo ").replace(indented, f"{root}{indented}")], check=True)
         assert yaml.safe_load(Path(f"{root}{indented}").read_text()) == expected
-    assert any(f"remove `server` from {compact}" in note for note in way["notes"]), "a comment would hide all settings"
+    assert any(f"`server` is set. Remove that setting from {compact}" in note for note in way["notes"]), (
+        "a comment would hide all settings"
+    )
 
 
 def test_a_token_that_was_rotated_after_the_backup_stays_if_the_data_is_newer_too(
@@ -418,7 +420,7 @@ def test_k0s_is_restored_on_a_new_host_from_the_companions(tmp_path: Path, snaps
     files = files_in(way.file)
     assert files["pki/ca.key"] == (tmp_path / "old/srv/k0s/pki/ca.key").read_bytes()
     assert files["k0s.yaml"] == (tmp_path / "old/opt/k0s.yaml").read_bytes()
-    assert any("addresses of the old host" in note for note in way.notes)
+    assert any("addresses of the backed-up host" in note for note in way.notes)
 
 
 def test_a_backup_in_a_repository_is_enough_for_a_new_host(tmp_path: Path, snapshot: Path, capsys: Capture) -> None:
@@ -473,7 +475,7 @@ def test_openshift_gets_its_archive_from_the_companions(
     way, installed = on_new_host("openshift", snapshot, tmp_path / "laptop"), HOSTS["openshift"]()
     files = files_in(Path(way.file, "static_kuberesources_1.tar.gz"))
     assert {f"/etc/kubernetes/{name}" for name in files} == {*installed.needed, installed.encryption}
-    assert any("copy the folder to gold" in note for note in way.notes)
+    assert any("copy the directory to gold" in note for note in way.notes)
 
 
 def test_the_restore_of_openshift_typed_twice_keeps_the_original_data(
@@ -481,7 +483,7 @@ def test_the_restore_of_openshift_typed_twice_keeps_the_original_data(
 ) -> None:
     root = HOSTS["openshift"]().write(tmp_path / "host")
     way = prepared(root, capsys, "--from", snapshot)
-    assert any("this host has now" in note for note in way["notes"])
+    assert any("the current ones from this host" in note for note in way["notes"])
     data, kept = root / "var/lib/etcd/member", root / "var/lib/etcd-backup"
     script = f"rm -rf {kept}/member; mkdir -p {kept}; mv {data} {kept}/; mkdir {data}; echo restored > {data}/db"
     write(root, {"/var/lib/etcd/member/db": "original\n", "/restore": script})
@@ -536,7 +538,7 @@ def test_microk8s_is_told_that_it_has_dqlite(
     root = distribution_hosts.microk8s("unix:///backend/kine.sock:12379").write(tmp_path / "host")
     assert run(words, {"BACKSTAY_HOST_ROOT": str(root), "HOME": str(tmp_path)}) != 0
     said = " ".join(capsys.readouterr().err.split())
-    assert "dqlite is not etcd" in said
+    assert "dqlite instead of etcd" in said
     assert "microk8s dbctl backup" in said
 
 
@@ -569,7 +571,7 @@ def test_a_host_that_backstay_cannot_stop_and_start_refuses_to_apply(
     root = HOSTS[name]().write(tmp_path / "host")
     (root / "srv/k0s/pki/etcd/ca.crt").unlink(missing_ok=True)
     assert recover(root, "--from", snapshot, "--apply", "--yes") not in (0, ExitStatus.WARNINGS)
-    assert "leave out --apply" in " ".join(capsys.readouterr().err.split())
+    assert "omit --apply" in " ".join(capsys.readouterr().err.split())
     assert [path.name for path in (root / "var/lib/backstay").iterdir()] == ["log"]
 
 

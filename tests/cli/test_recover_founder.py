@@ -61,13 +61,11 @@ def test_a_vote_bootstraps_the_cluster_and_binds_the_voting_host(hosts: Hosts) -
         refused(second, "--stand-by", "--for", "cp3"),
         refused(second, "--rollback"),
     ]
-    assert all("this host has to wait for cp1" in each and "recover --stand-by --for cp2" in each for each in waiting)
+    assert all("this host must wait for cp1" in each and "recover --stand-by --for cp2" in each for each in waiting)
     founded = recover(first, "--from", first.data, *lines(vote))
     assert founded["next_hosts"] == ["cp2", "cp3"]
     answer = recover(first, "--look")["survivor"]
-    assert "this host has to wait for cp1" in refused(second, "--from", second.data, *lines(answer)), (
-        "it has founded one"
-    )
+    assert "this host must wait for cp1" in refused(second, "--from", second.data, *lines(answer)), "it has founded one"
     recover(first, "--rollback")
     answer = recover(first, "--look")["survivor"]
     assert recover(second, "--rollback", *lines(answer))["started"], "cp1 has taken that back"
@@ -88,16 +86,16 @@ def test_a_host_is_free_when_the_other_answers_or_is_gone(hosts: Hosts) -> None:
     votes = [stand_by(hosts, name, "--for", "cp1") for name in ("cp2", "cp3")]
     answer = stand_by(hosts, "cp1", "--for", "cp2", *lines(*votes))  # with the lines, it is later than they are
     assert recover(second, "--from", second.data, *lines(answer))["next_hosts"] == ["cp1", "cp3"]
-    assert "this host has to wait for cp1" in refused(third, "--rollback")
+    assert "this host must wait for cp1" in refused(third, "--rollback")
     assert recover(third, "--rollback", "--gone", "cp1")["started"]
-    assert "this host has to wait for cp2" in refused(first, "--from", first.data, "--gone", "cp3")
+    assert "this host must wait for cp2" in refused(first, "--from", first.data, "--gone", "cp3")
 
 
 def test_an_old_line_counts_no_more(hosts: Hosts) -> None:
     vote = stand_by(hosts, "cp2", "--for", "cp1")
     old = re.sub(r"at=\d{8}", "at=20200101", vote)
     problem = refused(hosts["cp1"], "--from", hosts["cp1"].data, *lines(old))
-    assert "a line is only valid for 15 minutes" in problem
+    assert "is valid for only 15 minutes" in problem
     assert "sudo backstay recover --stand-by --for cp1" in problem
 
 
@@ -106,7 +104,7 @@ def test_a_vote_counts_only_with_its_time(hosts: Hosts) -> None:
     line = stand_by(hosts, "cp2")
     first = hosts["cp1"]
     options = ("--from", first.data, "--gone", "cp3")
-    assert "cp2 could start again" in refused(first, *options, *lines(re.sub(r" at=\S+", "", line)))
+    assert "cp2 could restart" in refused(first, *options, *lines(re.sub(r" at=\S+", "", line)))
     assert recover(first, *options, *lines(line))["next_hosts"] == ["cp2"]
 
 
@@ -126,6 +124,6 @@ def test_a_host_that_comes_back_during_the_recovery_stops_the_founder(
 
         monkeypatch.setitem(steps.ACTS, "prove", come_back)
         problem = refused(first, "--from", first.data, *lines(stand_by(hosts, "cp2", "--for", "cp1")))
-    assert "etcd on cp3 has started in the meantime" in problem
+    assert "etcd has since started on cp3" in problem
     assert "there would be two clusters" in problem
     assert not list(first.data.parent.glob("*.before-recover-*"))

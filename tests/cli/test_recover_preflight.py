@@ -85,7 +85,7 @@ def test_the_image_of_a_pod_that_is_not_stopped_is_only_a_note(
 ) -> None:
     node.write_manifest("kube-vip", ["kube-vip"])
     status, said = plan()
-    assert status == 0 and "so kube-vip cannot start again" in said
+    assert status == 0 and "so kube-vip cannot restart" in said
 
 
 def test_a_danger_to_the_data_cannot_be_skipped(node: ControlPlane, plan: Plan) -> None:
@@ -98,7 +98,7 @@ def test_a_danger_to_the_data_cannot_be_skipped(node: ControlPlane, plan: Plan) 
 def test_a_pause_image_that_the_runtime_does_not_name(node: ControlPlane, runtime: Runtime, plan: Plan) -> None:
     runtime.pause = ""
     status, said = plan()
-    assert status == 0 and "unknown whether the container runtime needs another version" in said
+    assert status == 0 and "may not be the version that the container runtime requires" in said
     runtime.images.remove(PAUSE)
     assert "does not have the pause image, which" in plan()[1]
     write(node, "/etc/containerd/config.toml", "[plugins.x.pinned_images]\n  sandbox = 'mirror.example/sandbox:1'\n")
@@ -117,7 +117,7 @@ def test_the_runtime_of_the_kubelet_is_asked_and_no_other(node: ControlPlane, ru
 
 @pytest.mark.parametrize(
     ("available", "expected", "words"),
-    [(1 << 20, ExitStatus.REFUSED, "cannot create containers"), (10 << 30, 0, "the kubelet deletes unused images")],
+    [(1 << 20, ExitStatus.REFUSED, "cannot create containers"), (10 << 30, 0, "the kubelet is deleting unused images")],
 )
 def test_the_disk_of_the_images_needs_room_too(
     available: int, expected: int, words: str, runtime: Runtime, plan: Plan, monkeypatch: pytest.MonkeyPatch
@@ -158,7 +158,7 @@ def test_an_etcd_without_its_systemd_is_saved_before_anybody_stops_it(
     with EtcdProcess(newest_peer, node.data) as etcd:
         flags = f"--data-dir=/var/lib/etcd --listen-client-urls={etcd.endpoint} --advertise-client-urls={etcd.endpoint}"
         write(node, "/etc/systemd/system/etcd.service", f"[Service]\nExecStart=/usr/bin/etcd {flags}\n")
-        assert "stop etcd in the way that it was started" in plan()[1]
+        assert "stop etcd using the same method that started it" in plan()[1]
         (node.data / "member/snap/db").unlink()
         _, said = plan()
-    assert "do not stop etcd yet" in said and "end process" not in said
+    assert "do not stop etcd yet" in said and "stop process" not in said

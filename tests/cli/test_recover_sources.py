@@ -85,7 +85,7 @@ def test_an_answer_does_not_cover_data_that_has_returned_during_the_question(
     host.has_file("first.db", 2)
     monkeypatch.setattr(Call, "confirm", lambda *_: host.has_directory("crashed"))
     assert host.run("recover") == errors.RecoveryOvertaken.kind.exit_status
-    assert "no longer what the plan has shown" in host.err
+    assert "no longer matches the plan" in host.err
     assert not host.plane.path("/var/lib/backstay/recover").exists()
 
 
@@ -102,7 +102,7 @@ def test_a_named_backup_is_taken_as_it_is_with_a_line_about_the_log(host: Host) 
     assert (
         host.run("recover", "--plan", "--from", other, "--roll-forward") == errors.RollForwardUnproven.kind.exit_status
     )
-    assert "leave out --roll-forward" in host.err
+    assert "omit --roll-forward" in host.err
 
 
 def test_the_directory_of_another_etcd_is_no_source_even_while_that_is_down(host: Host) -> None:
@@ -166,7 +166,7 @@ def test_a_database_without_a_log_is_better_than_an_older_backup(host: Host) -> 
     shutil.copyfile(host.past.place / "last.db", host.data / "member/snap/db")
     host.has_file("first.db", -1)
     plan = host.plan()
-    assert (plan["snapshot"], plan["why_incomplete"]) == (str(host.data / "member/snap/db"), "the member has no log")
+    assert (plan["snapshot"], plan["why_incomplete"]) == (str(host.data / "member/snap/db"), "the member has no WAL")
 
 
 @pytest.mark.extended
@@ -228,7 +228,9 @@ def test_nobody_guesses_between_two_filled_clusters(host: Host, hours: int, monk
     last, filled = host.has_file("last.db", hours), host.has_file("filled.db", 1)
     assert host.run("recover", "--plan") == errors.SourceUnclear.kind.exit_status
     assert all(f"`sudo backstay recover --from {path}`" in host.err for path in (last, filled))
-    assert f"{ORDERS + 10} keys; {ORDERS + 10} only here, or with another value" in host.err
+    assert (
+        f"{ORDERS + 10} keys; the other sources are missing {ORDERS + 10} of them or have different values" in host.err
+    )
     monkeypatch.setattr("sys.stdin.isatty", lambda: True)
     monkeypatch.setattr("click.prompt", lambda *_, **__: 2)
     assert host.plan()["source"] == str(last)
@@ -265,7 +267,7 @@ def test_the_backup_of_an_installation_with_another_authority_is_not_chosen(host
     manifest.write_text(manifest.read_text().replace("- kube-apiserver\n", flag, 1))
     plan = host.plan()
     assert plan["source"] == str(last)
-    assert "another certificate authority" in problems(plan)[str(real)]
+    assert "a different certificate authority" in problems(plan)[str(real)]
     (host.plane.path(PKI) / "ca.crt").write_bytes(authority_of(real))
     last.unlink()
     assert host.plan()["source"] == str(real)
@@ -276,15 +278,21 @@ def test_the_backup_of_an_installation_with_another_authority_is_not_chosen(host
     ("line", "why"),
     [
         # With another compaction, no hash shows that this log is of the same history.
-        ("last=1,5 revision=60 hash=0 compacted=7 data=whole", "only the logs of 1 of 3 members could be compared"),
-        ("last=1,5 revision=1 hash=0 compacted=7 data=whole", "only the logs of 1 of 3 members could be compared"),
-        ("last=1,5 revision=0 hash=0 compacted=-1 data=damaged", "only the logs of 1 of 3 members could be compared"),
+        (
+            "last=1,5 revision=60 hash=0 compacted=7 data=whole",
+            "the Raft logs of only 1 of 3 members could be compared",
+        ),
+        ("last=1,5 revision=1 hash=0 compacted=7 data=whole", "the Raft logs of only 1 of 3 members could be compared"),
+        (
+            "last=1,5 revision=0 hash=0 compacted=-1 data=damaged",
+            "the Raft logs of only 1 of 3 members could be compared",
+        ),
         ("last={term},5 revision=0 hash=0 compacted=-1 data=damaged log=whole", ""),
         (
             "member=2 last=1,5 revision=60 hash=0 compacted=7 data=whole",
-            "only the logs of 1 of 3 members could be compared",
+            "the Raft logs of only 1 of 3 members could be compared",
         ),
-        ("last=9,900 revision=0 hash=0 compacted=-1 data=damaged", "the log of cp2 goes further"),
+        ("last=9,900 revision=0 hash=0 compacted=-1 data=damaged", "cp2 has later Raft log entries"),
     ],
 )
 def test_with_several_members_nothing_is_promised_without_the_sound_logs_of_a_majority(
@@ -304,12 +312,12 @@ def test_with_several_members_nothing_is_promised_without_the_sound_logs_of_a_ma
 
 def test_a_host_without_usable_data_names_what_it_has(host: Host) -> None:
     assert host.run("recover", "--yes") == ExitStatus.SOURCE_UNREACHABLE
-    assert "no repository in backstay.toml" in host.err
+    assert "did not find a data directory, a repository in backstay.toml" in host.err
     host.has_directory("crashed", is_damaged=True)
     empty = host.has_file("empty.db", 1)
     assert host.run("recover", "--yes") == ExitStatus.SOURCE_UNREACHABLE
     assert f"{host.data}: " in host.err
-    assert f"{empty}: it is an empty cluster" in host.err
+    assert f"{empty}: the cluster is empty" in host.err
 
 
 @pytest.mark.extended

@@ -271,7 +271,7 @@ def test_a_repository_of_yesterday_is_a_rollback(cli: RepositoryCli) -> None:
     head.unlink()
     for command in (["list"], ["check"], ["backup", "--from", cluster.file(cli.directory / "again.db")]):
         assert cli.run(command[0], cli.place, *command[1:]) == 6
-        assert "somebody deleted `" in cli.err
+        assert "` was deleted after this host read it" in cli.err
 
 
 def test_a_host_without_its_key_may_not_back_up(cli: RepositoryCli) -> None:

@@ -193,7 +193,7 @@ def test_the_kit_names_what_a_restore_would_lack(cli: RepositoryCli, host: Path)
     assert codes(cli) == {"kit-unproven", "kit-pki-missing", "kit-release-unknown"}
     assert "--with-companions kubeadm" not in cli.out
     assert cli.run(*kit, "-i", cli.key, BACKSTAY_HOST_ROOT=str(host)) == 3
-    assert "This host's is `kubeadm`" in cli.out
+    assert "The value for this host is `kubeadm`" in cli.out
     # Values that only the EncryptionConfiguration opens, and a point without it.
     cluster.put(b"/registry/secrets/a/b", encrypt("aescbc:key1:a", b"/registry/secrets/a/b"))
     keys = configuration("aescbc:key1:a", "kms:vault", "identity")

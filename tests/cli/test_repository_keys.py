@@ -43,7 +43,7 @@ def test_a_proof_is_dated_and_stands_in_the_list(cli: RepositoryCli) -> None:
     assert listed["operator"] is None
     assert listed["recovery"].endswith("Z")
     assert cli.run("recipient", "list", cli.place) == 0
-    assert "LAST PROVEN" in cli.out
+    assert "LAST TESTED" in cli.out
 
 
 def test_a_host_that_may_not_write_proves_with_the_root_key(cli: RepositoryCli) -> None:
@@ -66,11 +66,11 @@ def test_an_epoch_that_does_not_open_is_named_and_proves_nothing(cli: Repository
     # One slot exchanged with that of another epoch: it opens, and what comes out opens nothing.
     (cli.place / slots[0]).write_bytes((cli.place / slots[1]).read_bytes())
     assert cli.run("recipient", "test", cli.place, "-i", cli.kit) == 7
-    assert "DOES NOT OPEN" in cli.out
+    assert "CANNOT DECRYPT" in cli.out
     assert [each["last_proven"] for each in cli.json("recipient", "list", cli.place)] == [None, None]
     (cli.place / slots[0]).unlink()
     assert cli.run("recipient", "test", cli.place, "-i", cli.kit) == 7
-    assert "no key file" in cli.out
+    assert "does not contain a key file" in cli.out
     assert cli.run("recipient", "test", cli.place, "-i", cli.directory / "audit.key") == 7
 
 
@@ -78,7 +78,7 @@ def test_a_key_that_works_does_not_hide_a_file_that_opens_nothing(cli: Repositor
     cli.back_up(small_history())
     foreign, both = cli.directory / "audit.key", cli.directory / "both.key"
     assert cli.run("recipient", "test", cli.place, "-i", cli.key, "-i", foreign) == 7
-    assert "audit.key opens no backup" in cli.err
+    assert "audit.key cannot decrypt any backups" in cli.err
     both.write_text(f"{AUDIT.secret}\n{cli.key.read_text()}")
     assert cli.run("recipient", "test", cli.place, "-i", both, "-i", cli.kit) == 0
 
@@ -245,7 +245,7 @@ def test_the_result_is_printed_even_if_the_storage_cannot_record_it(cli: Reposit
 
 def test_a_root_key_that_cannot_be_read_is_not_called_an_identity(cli: RepositoryCli) -> None:
     assert cli.run("recipient", "remove", cli.place, "operator", "--root-key", "") == 2
-    assert "--root-key names no file" in cli.err
+    assert "--root-key was given an empty file name" in cli.err
     assert cli.run("recipient", "remove", cli.place, "operator", "--root-key", cli.directory / "absent") == 7
     assert "signing-key-invalid" in cli.err
 
@@ -261,7 +261,7 @@ def test_the_kit_alone_gives_a_new_reader_the_older_backups(cli: RepositoryCli) 
 def test_the_removal_of_the_kits_recipient_says_that_its_root_key_still_works(cli: RepositoryCli) -> None:
     cli.json("recipient", "add", cli.place, "paper", AUDIT.public, "--offline", "--root-key", cli.kit)
     assert cli.run("recipient", "remove", cli.place, "recovery", "--root-key", cli.kit) == 0
-    assert "the root key, which still adds readers and hosts" in " ".join(cli.err.split())
+    assert "the root key, which can still be used to add recipients and hosts" in " ".join(cli.err.split())
 
 
 def test_the_kit_names_the_command_that_recovers(cli: RepositoryCli) -> None:

@@ -92,7 +92,7 @@ def test_a_misspelt_name_is_answered_with_the_nearest(root: Path, capsys: pytest
     _, said = say(capsys, "retention", "plan", "near", "--keep", "5", status=2)
     assert "see `backstay retention plan --help`" in said
     _, said = say(capsys, "show", "plain", status=2)
-    assert "restore it with etcdutl" in said
+    assert "restore them with etcdutl" in said
 
 
 def test_a_location_needs_no_configuration_and_meets_no_mistake_in_it(
@@ -104,7 +104,7 @@ def test_a_location_needs_no_configuration_and_meets_no_mistake_in_it(
     say(capsys, "list", "near", status=2)
     (root / "work" / "near").mkdir()
     _, said = say(capsys, "list", "near", status=10)  # the directory, in which nothing is
-    assert "mount the disk or share that has `near`" in said
+    assert "mount the disk or network share that contains `near`" in said
 
 
 def test_the_cluster_of_the_configuration_is_reached_as_it_says(root: Path, capsys: pytest.CaptureFixture[str]) -> None:

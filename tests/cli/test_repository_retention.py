@@ -109,7 +109,7 @@ def test_kept_backups_stay_restorable_after_merge_and_sweep(cli: RepositoryCli) 
     assert (merged["rows"], merged["replaced"]) == (1, 2)
     assert cli.json("retention", "merge", cli.place, "-i", cli.key)["rows"] == 0
     waiting = cli.json("retention", "sweep", cli.place, "--dry-run")["waiting"]
-    assert "marked at" in waiting[0]["why"]
+    assert "marked for deletion at" in waiting[0]["why"]
     assert cli.json("retention", "sweep", cli.place)["removed"] == 0
     assert cli.run("retention", "sweep", cli.place, "--grace", "0") == 9
     assert "1 of 4 backups" in cli.err

@@ -35,7 +35,7 @@ def test_a_revision_between_backups_is_restored_as_a_file(cli: RepositoryCli) ->
         assert store.revision == 4
     assert cli.json("get", target, "/registry/short")["text"] == "lived"
     assert cli.run("restore", cli.place, "--to", cli.directory / "x", "--at", "4", "-i", cli.key) == 0
-    assert "only keys have a history" in cli.out
+    assert "etcd keeps a revision history only for keys" in cli.out
     assert (cli.directory / "x").read_bytes() == target.read_bytes()
 
 

@@ -73,8 +73,8 @@ def test_the_plan_says_what_the_log_adds_and_changes_nothing(
     )
     assert restore(backup, *words) == 0
     printed = capsys.readouterr().out
-    assert "from revision 11: 5 writes from the log, up to revision 16; the log was read to its end" in printed
-    assert f"with the log of {directory}" in printed and "/dev/fd" not in printed
+    assert "from revision 11: 5 writes from the WAL, up to revision 16; the WAL was read to the end" in printed
+    assert f"with the WAL in {directory}" in printed and "/dev/fd" not in printed
     assert sorted(tmp_path.rglob("*")) == before
 
 
@@ -90,7 +90,7 @@ def test_a_backup_from_a_repository_is_rolled_forward_but_not_an_older_revision_
     rolled = report(capsys, tmp_path / "latest.db", "--roll-forward", directory, "--dry-run")
     assert rolled["roll_forward"]["revision"] == 16
     assert restore(tmp_path / "9.db", "--roll-forward", directory, "--dry-run") != 0
-    assert "does not fit revision 9" in capsys.readouterr().err
+    assert "does not match revision 9" in capsys.readouterr().err
 
 
 def test_a_damaged_log_is_a_warning(
@@ -101,7 +101,7 @@ def test_a_damaged_log_is_a_warning(
     assert restore(wreck[0], "--roll-forward", wreck[1], "--data-dir", tmp_path / "new") == 0
     printed = capsys.readouterr()
     assert (
-        "2 writes from the log" in printed.out and "later writes may be missing: the log cannot be used" in printed.err
+        "2 writes from the WAL" in printed.out and "later writes may be missing: the WAL cannot be used" in printed.err
     )
 
 
@@ -111,9 +111,9 @@ def test_without_a_proof_nothing_is_restored(
     other = SmallMember()
     other.put("other", 20)
     assert restore(wreck[0], "--roll-forward", other.directory(tmp_path / "other"), "--data-dir", tmp_path / "new") != 0
-    assert "its revision 2 is not the one in the backup" in capsys.readouterr().err
+    assert "its revision 2 does not match the backup" in capsys.readouterr().err
     assert restore(wreck[1], "--roll-forward", wreck[0], "--data-dir", tmp_path / "new") != 0
-    assert "--roll-forward needs a backup" in capsys.readouterr().err
+    assert "--roll-forward requires a backup" in capsys.readouterr().err
     assert restore(wreck[0], "--roll-forward", tmp_path / "nowhere", "--data-dir", tmp_path / "new") != 0
     assert "does not exist" in capsys.readouterr().err
     assert not (tmp_path / "new").exists()

@@ -131,7 +131,7 @@ def test_a_test_fails_if_one_place_gets_no_backup_and_needs_an_agent(host: Host)
     (host.root / "far").rename(host.root / "gone")
     assert "far: not saved" in host.say("run", "--test", status=3)
     host.say("run", "--test", "--identity", host.key, status=2)
-    assert "with an identity, `run` only tests, merges and deletes existing backups" in host.err
+    assert "when an identity is specified; it only tests, merges and prunes existing backups" in host.err
 
 
 def test_a_dry_run_prints_the_action_and_changes_nothing(host: Host) -> None:
@@ -217,7 +217,7 @@ def test_status_names_the_keys_of_an_encrypted_store_on_the_host_that_backs_it_u
         host.configure(etcd.endpoint)
         host.once()
     assert by_name(host.status(0))["near"]["encrypted_with"] == ["store-630dcd29"]
-    assert "a restore needs store-630dcd29" in host.say("status")
+    assert "restoring requires store-630dcd29" in host.say("status")
 
 
 def test_two_clusters_with_one_name_are_reported_if_an_identity_is_given(
@@ -228,7 +228,7 @@ def test_two_clusters_with_one_name_are_reported_if_an_identity_is_given(
     monkeypatch.setattr(fake_member, "CLUSTER_ID", 0xB0B)
     host.forget_when()
     said = host.say("run", "--once", "--cluster", "eu")
-    assert "another host has made a backup" in said
+    assert "another host stored a backup" in said
     host.say("backup", "near", "--cluster", "eu")
     assert "cluster-name-shared" not in {each["code"] for each in host.status(0)["findings"]}
     monkeypatch.undo()

@@ -257,7 +257,7 @@ def test_sighup_reloads_certificates_and_keeps_the_old_ones_if_the_new_are_inval
         after = served_certificate(etcd)
         assert after != before
         files.server_certificate.write_text("no certificate")
-        hang_up(etcd, "cannot reload the certificates; the server continues with the old certificates")
+        hang_up(etcd, "cannot reload the certificates; continuing with the old certificates")
         assert served_certificate(etcd) == after
         put(etcd, b"a", b"1")
 
@@ -401,7 +401,7 @@ def test_the_plan_is_shown_and_nothing_changed(tmp_path: Path) -> None:
     arguments = ("serve", "--dry-run", f"--data-dir={tmp_path / 'data'}", "--peer-cert-file=x", "--name=a")
     done = backstay(*arguments)
     assert done.returncode == 0
-    assert "a new store" in done.stdout
+    assert "new database" in done.stdout
     assert "a single member has no peers" in done.stdout
     plan = json.loads(backstay(*arguments, "-o", "json").stdout)
     assert plan["founds"] is True

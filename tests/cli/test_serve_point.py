@@ -40,7 +40,7 @@ def serving(cli: RepositoryCli, at: str, **more: str) -> Etcd:
 def test_a_point_is_served_and_a_kill_leaves_no_value_on_the_disk(cli: RepositoryCli, tmp_path: Path) -> None:
     with serving(cli, "latest") as etcd:
         assert value_of(etcd, b"a") == CANARY
-        assert any(line["msg"] == "rebuilding a backup" for line in log_of(etcd))
+        assert any(line["msg"] == "restoring a backup to a temporary file" for line in log_of(etcd))
         with etcd.client() as client:
             assert client.kv.get(b"a", revision=3).value == b"two"  # type: ignore[union-attr]
             with pytest.raises(BackstayError, match="read-only"):

@@ -113,7 +113,7 @@ def test_at_chooses_among_the_good_files(cli: RepositoryCli, inherited: Path, at
 
 def test_a_day_without_a_good_file_is_refused(cli: RepositoryCli, inherited: Path) -> None:
     assert cli.run("keys", inherited, "--at", "2024-11-04") != 0
-    assert "etcd-20241104-020000.db is damaged" in cli.err
+    assert "etcd-20241104-020000.db is corrupt" in cli.err
 
 
 def test_the_data_orders_files_whose_times_a_copy_has_reset(cli: RepositoryCli, cron: Cron) -> None:
@@ -129,7 +129,7 @@ def test_an_order_that_neither_names_nor_data_prove_gets_a_warning(cli: Reposito
     cron.cluster.compact(cron.cluster.revision)
     cron.save(2, "a.db")
     assert day_read(cli, cron.folder) == 2
-    assert "cannot prove" in cli.err
+    assert "their order may be wrong" in cli.err
 
 
 @pytest.mark.parametrize("is_dated", [True, False])
@@ -146,7 +146,7 @@ def test_after_a_restore_only_dates_tell_the_newest_file(cli: RepositoryCli, cro
         assert f"the older {before.name} has revision 5" in cli.err
     else:
         assert cli.run("keys", cron.folder) == 2
-        assert "cannot tell which snapshot" in cli.err
+        assert "cannot determine the latest snapshot" in cli.err
 
 
 def test_an_old_file_of_another_cluster_is_pointed_out_and_never_read(cli: RepositoryCli, cron: Cron) -> None:
@@ -154,7 +154,7 @@ def test_an_old_file_of_another_cluster_is_pointed_out_and_never_read(cli: Repos
     for day in (1, 3, 4):
         cron.save(day)
     assert day_read(cli, cron.folder) == 4
-    assert f"{stray} is of another cluster" in cli.err
+    assert f"{stray} belongs to a different cluster" in cli.err
     assert cli.run("keys", cron.folder, "--at", "2024-11-02") != 0
 
 
@@ -237,7 +237,7 @@ def test_a_local_time_in_a_name_is_read_as_such_or_pointed_out(cron: Cron, zone:
         os.utime(cron.save(day), (saved, saved))
     command = [sys.executable, "-m", "backstay", "get", cron.folder, "day", "--at", f"2024-11-02T{hour}:00Z"]
     ended = subprocess.run(command, env={**os.environ, "TZ": zone}, capture_output=True, text=True, check=True)
-    assert (ended.stdout.split()[-1], "another time zone" in ended.stderr) == ("2", warns)
+    assert (ended.stdout.split()[-1], "a different time zone" in ended.stderr) == ("2", warns)
 
 
 def test_the_dry_run_of_an_import_agrees_with_the_import(cli: RepositoryCli, inherited: Path) -> None:
@@ -246,7 +246,7 @@ def test_the_dry_run_of_an_import_agrees_with_the_import(cli: RepositoryCli, inh
     refused = ["refused"] * 3
     assert results(cli, "import", inherited, cli.place, "--dry-run") == (3, [*["to import"] * 3, *refused, "other"])
     assert cli.run("import", inherited, cli.place, "--dry-run") == 3
-    assert f"{stray} is of another cluster" in cli.err
+    assert f"{stray} belongs to a different cluster" in cli.err
     assert results(cli, "import", inherited, cli.place) == (3, [*["imported"] * 3, *refused, "other"])
 
 

@@ -120,7 +120,7 @@ def test_all_members_at_once(source: str, tmp_path: Path, capsys: pytest.Capture
         (["--name=x"], 1, 'couldn\'t find local name "x" in the initial cluster configuration'),
         (["--initial-advertise-peer-urls=http://h:1"], 1, "but missing from --initial-advertise-peer-urls=http://h:1"),
         (["--initial-cluster=default"], 1, "URL scheme must be http, https, unix, or unixs"),
-        (["--all-members=all", "--initial-cluster=../a=http://h:1"], 1, "cannot be the name of a directory"),
+        (["--all-members=all", "--initial-cluster=../a=http://h:1"], 1, "is not a valid directory name"),
         (["--data-dir=occupied"], 1, 'data-dir "occupied" not empty or could not be read'),
         (["--data-dir=new", "--wal-dir=occupied"], 1, 'wal-dir "occupied" exists'),
         (["--all-members=occupied", THREE], 1, "occupied"),
@@ -168,7 +168,7 @@ def test_a_wrong_trailer_is_reported_as_etcd_does(
     (tmp_path / "cut.db").write_bytes(golden.damaged("07-no-trailer")[:-5000])
     assert restore("cut.db") == 1
     said = capsys.readouterr().err
-    assert "the file is incomplete" in said
+    assert "the file is truncated" in said
     assert "restore it with" not in said  # without its hash it is damaged all the same
 
 

@@ -46,7 +46,7 @@ def test_a_length_that_can_be_a_minute_or_a_month_removes_nothing(
     assert "until you write `--keep 1min` or `--keep 1mo`" in capsys.readouterr().err
     assert run([*arguments, "0"], {}) == 0
     assert (tmp_path / OLD).exists()
-    assert "--keep 0 can mean `keep all` or `keep none`" in capsys.readouterr().err
+    assert "--keep 0 could mean `keep all` or `keep none`" in capsys.readouterr().err
     assert run([*arguments, "1min"], {}) == 0
     assert not (tmp_path / OLD).exists()
 
@@ -65,7 +65,7 @@ def test_a_compressed_backup_comes_back_by_zstd_alone(member: FakeMember, tmp_pa
 def test_a_dry_run_changes_nothing_and_asks_no_etcd(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     (tmp_path / OLD).write_bytes(b"torn")
     assert run(["snapshot", "rotate", str(tmp_path), "--keep", "1h", "--dry-run"], {}) == 0
-    assert f"not good: {OLD}" in capsys.readouterr().out
+    assert f"invalid: {OLD}" in capsys.readouterr().out
     assert [path.name for path in tmp_path.iterdir()] == [OLD]
 
 

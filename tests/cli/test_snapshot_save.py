@@ -35,17 +35,15 @@ def test_the_first_lines_are_etcdctls(member: FakeMember, tmp_path: Path, capsys
     assert run(["--endpoints", member.endpoint, "snapshot", "save", str(target)], {}) == 0
     out, err = capsys.readouterr()
     assert out.splitlines()[:2] == [f"Snapshot saved at {target}", "Server version 3.6.0"]
-    assert re.fullmatch(
-        rf"Verified: \d+ keys at revision {member.revision}, .*; the same as in etcd.", out.splitlines()[2]
-    )
+    assert re.fullmatch(rf"Verified: \d+ keys at revision {member.revision}, .*; matches etcd.", out.splitlines()[2])
     assert "SHA-256" not in out and err == ""
     assert run(["--endpoints", member.endpoint, "snapshot", "save", str(target), "--replace", "-v"], {}) == 0
     out, err = capsys.readouterr()
     assert "mode 0600" in out
     assert f"Revision: {member.revision} " in out
-    assert "the same on member a1" in out
+    assert "matches member a1" in out
     assert "checks passed" in out
-    assert "is the leader, and the only endpoint that was given" in err
+    assert "is the leader and the only endpoint specified" in err
     assert target.stat().st_mode & 0o777 == 0o600
 
 
@@ -163,7 +161,7 @@ def test_other_files_and_newer_snapshots_are_not_replaced(
     while cluster.revision <= member.revision:
         cluster.put(b"a", b"b")
     newer = cluster.file(tmp_path / "nightly.db").read_bytes()
-    assert "has newer data than this etcd" in failing(
+    assert "contains newer data than this etcd" in failing(
         [str(tmp_path / "nightly.db"), "--replace", "--endpoints", member.endpoint], capsys
     )
     assert (tmp_path / "nightly.db").read_bytes() == newer

@@ -71,7 +71,7 @@ def test_the_table_names_level_checks_findings_and_remedies(tmp_path: Path, caps
     assert "Level:    intact, not coherent\n" in out
     assert "revisions 113 to 114 are missing before 115" in out
     assert "hot-copy-suspected: do not restore this file" in out
-    assert "authentic  trailer        warning  there is no SHA-256\n" in out
+    assert "authentic  trailer        warning  no SHA-256 checksum\n" in out
 
 
 def test_a_release_that_is_known_is_judged(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:

@@ -48,12 +48,12 @@ def test_without_the_root_key_or_a_yes_nothing_changes(cli: RepositoryCli, monke
     other_kit.write_text(SigningKey(bytes(32)).as_text())
     monkeypatch.setattr("sys.stdin", io.StringIO("n\n"))
     refusals: dict[str, tuple[object, ...]] = {
-        "you need the root key": ("--upgrade-format", "--yes"),
-        "not the root key": ("--upgrade-format", "--yes", "--root-key", other_kit),
-        "give the recovery kit": ("--upgrade-format", "--yes", "--root-key", cli.key),
+        "the root key is required": ("--upgrade-format", "--yes"),
+        "not this repository's root key": ("--upgrade-format", "--yes", "--root-key", other_kit),
+        "specify this repository's recovery kit": ("--upgrade-format", "--yes", "--root-key", cli.key),
         "did not confirm": ("--upgrade-format", "--root-key", cli.kit),
         "cannot be combined": ("--upgrade-format", "--yes", "--root-key", cli.kit, "--from", "live"),
-        "only for --upgrade-format": ("--root-key", cli.kit),
+        "can only be used with --upgrade-format": ("--root-key", cli.kit),
     }
     for message, options in refusals.items():
         assert cli.run("repair", cli.place, *options) != 0
@@ -66,7 +66,7 @@ def test_a_copy_gets_its_format_from_its_original(cli: RepositoryCli) -> None:
     copy.mkdir()
     cli.json("copy", cli.place, copy)
     assert cli.run("repair", copy, "--upgrade-format", "--root-key", cli.kit, "--yes") == 2
-    assert "switch the original" in cli.err
+    assert "upgrade the original" in cli.err
     cli.upgrade_format()
     cli.json("copy", cli.place, copy)
     assert cli.json("repair", copy, "--upgrade-format", "--dry-run")["from_format"] == 2

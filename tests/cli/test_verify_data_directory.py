@@ -26,6 +26,6 @@ def test_a_missing_wal_is_named(command: str, tmp_path: Path, capsys: pytest.Cap
 
     assert run([command, str(data)], {}) == errors.DirectoryInconsistent.kind.exit_status
     message = " ".join(capsys.readouterr().err.split())
-    assert "has a database, but not its write-ahead log" in message
+    assert "contains a database but no write-ahead log" in message
     assert "entry 0" not in message
     assert run([command, str(data / "member/snap/db")], {}) in (0, 3)

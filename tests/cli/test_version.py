@@ -18,7 +18,7 @@ def test_the_extension_is_named_unless_it_is_absent_or_turned_off() -> None:
     assert answer["version"] == backstay.__version__
     assert (answer["implementation"], answer["reason"]) == (native.IMPLEMENTATION, native.absent or "")
     off = json.loads(run("version", "-o", "json", **{native.SWITCH: "0"}).stdout)
-    assert (off["implementation"], off["reason"]) == ("python", "BACKSTAY_NATIVE=0 turns the extension off")
+    assert (off["implementation"], off["reason"]) == ("python", "the extension is disabled by BACKSTAY_NATIVE=0")
     assert "implementation: python (BACKSTAY_NATIVE=0 turns" in run("version", **{native.SWITCH: "0"}).stdout
 
 

@@ -130,7 +130,7 @@ def test_a_writer_compacts_up_to_a_version_that_etcd_has_miscounted(
 ) -> None:
     write(cli, snapshot_with(MISCOUNTED, tmp_path / "gap.db"), tmp_path / "new")
     assert content(tmp_path / "new") == (MISCOUNTED[1:], 10)
-    assert "wrong version at revision 10" in cli.out + cli.err
+    assert "incorrect version number for a key at revision 10" in cli.out + cli.err
 
 
 @pytest.mark.parametrize("records", [MISCOUNTED, MISCOUNTED_LATER])
@@ -139,7 +139,7 @@ def test_a_salvage_says_that_it_has_left_out_a_miscounted_history(
 ) -> None:
     report = cli.json("snapshot", "salvage", snapshot_with(records, tmp_path / "gap.db"), "--to", tmp_path / "new")
     assert report["compact_revision"] == content(tmp_path / "new")[1] == 11
-    assert any("history was left out" in note for note in report["notes"])
+    assert any("history was omitted" in note for note in report["notes"])
 
 
 def test_a_defragmentation_closes_the_gaps(cli: RepositoryCli, tmp_path: Path) -> None:

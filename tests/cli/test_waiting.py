@@ -72,4 +72,4 @@ def test_a_server_says_that_it_is_still_opening(caplog: pytest.LogCaptureFixture
 def test_memory_that_does_not_suffice_is_an_error_with_figures() -> None:
     problem = describe(MemoryError())
     assert isinstance(problem, errors.MemoryExhausted)
-    assert "the command used " in problem.why
+    assert "the command was using " in problem.why
