@@ -74,7 +74,7 @@ def test_the_number_of_files_read_from_an_archive_is_limited(tmp_path: Path, mon
         archive.add(tmp_path / "a.db", "a.db")
     open_file(tmp_path / "a.tar").close()
     monkeypatch.setattr(zip_tar, "MOST_ENTRIES", 20)
-    assert "no snapshot" in refused(lambda: open_file(tmp_path / "a.tar")).what
+    assert "does not contain a snapshot" in refused(lambda: open_file(tmp_path / "a.tar")).what
 
 
 def test_a_frame_of_a_repository_unpacks_to_no_more_than_it_may() -> None:

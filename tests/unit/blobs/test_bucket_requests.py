@@ -103,8 +103,8 @@ def test_only_enabled_rules_for_untagged_objects_below_the_prefix_are_harmful(bu
     assert read_lifecycle(bucket.requests(), "pre/") == Lifecycle(
         harmful_rules=(
             "the lifecycle rule 'old' deletes objects after 3 days",
-            "the lifecycle rule 'date' deletes objects from 2030-01-02 on",
-            "the lifecycle rule 'cold' moves objects to GLACIER, where they cannot be read",
+            "the lifecycle rule 'date' deletes objects starting on 2030-01-02",
+            "the lifecycle rule 'cold' moves objects to the GLACIER storage class, from which they cannot be read directly",
         ),
         is_versioned=True,
         expires_versions=Answer.YES,

@@ -15,5 +15,5 @@ def test_a_name_below_a_blob_is_refused_with_the_reason(tmp_path: Path) -> None:
         store.put("a/b", b"2")
     assert (refused.value.kind, refused.value.why) == (
         errors.BlobExists.kind,
-        "a folder in this name already exists as a file",
+        "a component of this path is a file, not a directory",
     )

@@ -53,18 +53,18 @@ def test_a_location_is_understood(text: str, normal: str) -> None:
         ("az://container:99/a", "endpoint"),
         ("az://container/a?region=eu-1", "region"),
         ("az://container/a", "account is missing"),
-        ("az://container/a?account=name&endpoint=http://azure.example/name", "plain http"),
+        ("az://container/a?account=name&endpoint=http://azure.example/name", "plain HTTP"),
         ("az://container/a?account=name&allow-http=yes", "endpoint"),
         ("gs:///a", "bucket is missing"),
         ("gs://bucket/a?account=name", "account"),
-        ("gs://bucket/a?endpoint=http://google.example", "plain http"),
+        ("gs://bucket/a?endpoint=http://google.example", "plain HTTP"),
         ("gs://bucket/a?allow-http=yes", "endpoint"),
         ("sftp://host", "directory is missing"),
         ("sftp:///srv", "host is missing"),
         ("sftp://host:port/srv", "[Pp]ort"),
         ("sftp://host/srv?region=x", "region"),
         ("file://elsewhere/a", "absolute"),
-        ("s3://bucket/a?endpoint=http://s3.example", "plain http"),
+        ("s3://bucket/a?endpoint=http://s3.example", "plain HTTP"),
         ("s3://bucket/a?endpoint=s3.example", "URL"),
         ("s3://bucket/a?endpoint=https://s3.example&path-style=maybe", "yes"),
         ("s3://bucket/a?checksum=md5", "checksum"),
@@ -137,7 +137,7 @@ def test_azure_uses_the_settings_of_its_own_tools() -> None:
     assert (options.account, options.account_key, options.endpoint) == ("name", key, "")
     assert key not in repr(options)
     store = AzureBlobStore(options)
-    assert store.location == "az://container/a of account name"
+    assert store.location == "az://container/a in account name"
     assert store.features().synced_on_return is Answer.YES
     for environment in (
         {"AZURE_STORAGE_SAS_TOKEN": "?sv=2024&sig=c2VzYW1l"},

@@ -254,7 +254,7 @@ def test_a_server_without_checksums_leads_to_the_needed_setting() -> None:
 @pytest.mark.parametrize(
     ("status", "code", "kind", "helps"),
     [
-        (403, "AccessDenied", errors.StorageDenied.kind, "allow this key"),
+        (403, "AccessDenied", errors.StorageDenied.kind, "grant this access key"),
         (403, "SignatureDoesNotMatch", errors.StorageDenied.kind, "AWS_SECRET_ACCESS_KEY"),
         (403, "InvalidAccessKeyId", errors.StorageDenied.kind, "AWS_ACCESS_KEY_ID"),
         (403, "RequestTimeTooSkewed", errors.StorageDenied.kind, "clock"),
@@ -274,7 +274,10 @@ def test_a_refusal_names_the_layer_and_what_to_change(status: int, code: str, ki
 
 def test_a_refused_connection_is_distinguished_from_an_unknown_host() -> None:
     (port,) = free_ports(1)
-    for endpoint, says in ((f"http://127.0.0.1:{port}", "nothing listens"), ("https://no-such-name.invalid", "name")):
+    for endpoint, says in (
+        (f"http://127.0.0.1:{port}", "refused the connection"),
+        ("https://no-such-name.invalid", "name"),
+    ):
         error = refused(lambda endpoint=endpoint: open_store(f"s3://b?endpoint={endpoint}", KEYS).put("name", b""))
         assert (error.kind, says in error.why) == (errors.StorageUnreachable.kind, True), error
 
@@ -338,7 +341,7 @@ def test_without_a_key_and_without_a_role_the_error_says_so() -> None:
     with S3StandIn(always(404)) as agent, S3StandIn() as server:
         environment = machine_at(agent)
         error = refused(lambda: open_store(server.location(), environment).put("name", b"content"))
-    assert (error.kind, "no role" in error.why) == (errors.StorageDenied.kind, True), error
+    assert (error.kind, "does not have an assigned role" in error.why) == (errors.StorageDenied.kind, True), error
 
 
 @pytest.mark.slow

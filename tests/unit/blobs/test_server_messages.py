@@ -36,7 +36,7 @@ def refused(service: ServiceCodes, status: int, answer: str) -> BackstayError:
          "deny in a resource-based policy", errors.StorageDenied.kind, "`Deny`"),
         (S3, 403, "AccessDenied", "User: x is not authorized to perform: kms:GenerateDataKey on this resource",
          errors.StorageDenied.kind, "KMS key"),
-        (S3, 403, "AccessDenied", "Access Denied.", errors.StorageDenied.kind, "allow this key"),
+        (S3, 403, "AccessDenied", "Access Denied.", errors.StorageDenied.kind, "grant this access key"),
         (S3, 403, "AccessDenied", "Cannot upload files, storage cap exceeded.", errors.StorageFull.kind, "quota"),
         (S3, 403, "AccessDenied", "Cannot download file, download bandwidth or transaction (Class B) cap exceeded.",
          errors.StorageDenied.kind, "tomorrow"),
@@ -81,7 +81,7 @@ def test_plain_http_to_a_server_with_tls_is_named() -> None:
 @pytest.mark.parametrize(
     ("debug", "why", "helps"),
     [
-        ("ProxyAuthRequired", "proxy in HTTPS_PROXY", "user and password"),
+        ("ProxyAuthRequired", "proxy specified in HTTPS_PROXY", "user and password"),
         ("dns error", "resolve the name bkt.s3.eu-1.amazonaws.com", "correct the region"),
         ("operation timed out", "does not answer", "HTTPS_PROXY"),
     ],
@@ -107,7 +107,7 @@ def test_a_connection_that_fails_names_the_proxy_the_region_or_the_firewall(debu
     [
         ("sesame\n", "ends with a line break"),
         ("sesame\r", "ends with a line break"),
-        ("sesame ", "begins or ends with white space"),
+        ("sesame ", "has leading or trailing whitespace"),
         ('"sesame"', "is enclosed in quotation marks"),
         ("\ufeffsesame", "begins with a byte-order mark"),
     ],
@@ -138,4 +138,4 @@ def test_a_given_authority_is_not_asked_for_again(word: str) -> None:
     problem = Exception(f"error sending request for https://minio:9000/b InvalidCertificate({word})")
     assert "`ca=" in refusal(problem, S3, ASKED).next_step
     again = refusal(problem, S3, ASKED._replace(has_authority=True))
-    assert "the given file" in again.why and "`ca=" not in again.next_step
+    assert "the specified file" in again.why and "`ca=" not in again.next_step

@@ -13,7 +13,7 @@ HEALTHY = MemberSpace("cp1", database=10, quota=100, disk=1000, free_disk=500)
         (HEALTHY._replace(database=79), ""),
         (HEALTHY._replace(database=80), "has used 80% of its quota"),
         (HEALTHY._replace(free_disk=100), ""),
-        (HEALTHY._replace(free_disk=99), "has less than 10% of its disk free"),
+        (HEALTHY._replace(free_disk=99), "has less than 10% free disk space"),
         (MemberSpace("cp1", database=1 << 40), ""),
         (HEALTHY._replace(quota=-1), ""),
     ],

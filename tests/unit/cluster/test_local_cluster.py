@@ -127,4 +127,4 @@ def test_a_status_says_what_is_missing(tmp_path: Path) -> None:
     silent = ClusterStatus("tried", str(tmp_path), False, False, "", (), (), {})
     assert "does not serve" in status_text(silent)
     refused = replace(silent, wants_user=True)
-    assert "give --user" in status_text(refused) and "does not serve" not in status_text(refused)
+    assert "add --user" in status_text(refused) and "does not serve" not in status_text(refused)

@@ -152,6 +152,6 @@ def test_a_deleted_key_is_found_with_its_last_value(console: ConsoleClient) -> N
     assert "and 1 deleted one" in page
     assert "2500}" in page
     page = console.get("/settings.db/key?k=/gone/limits").body
-    assert "This key is deleted." in page
+    assert "This key has been deleted." in page
     assert "<del>25000</del>" in page
     assert "backstay</span> <span>restore-keys" in page

@@ -59,20 +59,20 @@ def name_of(console: ConsoleClient) -> str:
 def test_a_deleted_key_is_found_by_its_name(console: ConsoleClient) -> None:
     said = text_of(console.get(f"/{name_of(console)}/keys?q=worker").body)
     assert "0 keys, and 1 deleted one with worker in the name" in said
-    assert "keys" in said.partition("The same on the command line")[2]
-    assert "--deleted" in said.partition("The same on the command line")[2]
+    assert "keys" in said.partition("Equivalent command")[2]
+    assert "--deleted" in said.partition("Equivalent command")[2]
 
 
 def test_a_search_without_result_leads_to_older_backups(console: ConsoleClient) -> None:
     page = console.get(f"/{name_of(console)}/keys?q=nothing-like-this").body
-    assert "Or search in the backup of" in text_of(page)
+    assert "Or search the backup from" in text_of(page)
 
 
 def test_a_key_says_between_which_backups_it_was_written_and_why_it_may_be_gone(console: ConsoleClient) -> None:
     said = text_of(console.get(f"/{name_of(console)}/key?k=/gone/worker").body)
-    assert "It belonged to the lease 694d81417acd4754" in said
-    assert "because the lease had expired" in said
-    deleted = said.partition("Its versions Deleted")[2].partition("Version 1")[0]
+    assert "This key was attached to lease 694d81417acd4754" in said
+    assert "when the lease expired" in said
+    deleted = said.partition("Version history Deleted")[2].partition("Version 1")[0]
     assert "between" in deleted
 
 
@@ -92,7 +92,7 @@ def test_an_address_without_a_time_names_the_backup_that_it_shows(console: Conso
 def test_a_wrong_name_of_a_cluster_does_not_look_like_a_missing_backup(console: ConsoleClient) -> None:
     (dataset,) = console.console._site.datasets.values()
     access = Access.from_arguments((), {"BACKSTAY_STATE_DIR": str(Path(dataset.source).parent / "state")})
-    with pytest.raises(errors.BackstayError, match="no backup of a cluster called `typo`"):
+    with pytest.raises(errors.BackstayError, match="any backups of a cluster named `typo`"):
         datasets_of(dataset.source, access, "typo", Options())
 
 
@@ -140,7 +140,10 @@ def test_a_backup_of_the_future_does_not_hide_that_later_ones_are_missing() -> N
         point="", newest=found[-2].time, verified=None, rebuilt=None, future=((found[-1].id, found[-1].time),)
     )
     status = judge("prod", None, [unconfigured_copy("near", state)], NOW)
-    assert verdict(found, status, NOW).sentence == "The newest backup has a time in the future: a clock is wrong"
+    assert (
+        verdict(found, status, NOW).sentence
+        == "The latest backup has a timestamp in the future; check the system clocks"
+    )
 
 
 def test_an_age_is_written_in_words() -> None:
@@ -168,5 +171,5 @@ def test_a_loss_of_keys_is_found_after_the_keys_were_written_again(tmp_path: Pat
         repo.now = datetime.now(UTC) - timedelta(hours=hours)
         repo.back_up(cluster)
         with served(site_of(tmp_path / "near", tmp_path / "state")) as console:
-            expected = "There is only one readable state" if hours == 3 else "9 keys were deleted"
+            expected = "Only one point in time is available" if hours == 3 else "9 keys were deleted"
             assert expected in follow(console, f"/{name_of(console)}/changes")

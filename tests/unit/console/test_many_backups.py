@@ -37,9 +37,9 @@ def test_a_thousand_backups_are_a_small_page_with_their_hole(tmp_path: Path) -> 
     ("found", "now", "said"),
     [
         ([], NOW, "There is no backup"),
-        (backups(9), NOW, "Last night’s backup is good"),
-        (backups(9, level=""), NOW, "The newest backup is not verified yet"),
-        (backups(2, every=1), NOW, "The newest backup is good"),
+        (backups(9), NOW, "Last night’s backup is verified"),
+        (backups(9, level=""), NOW, "The latest backup has not been verified yet"),
+        (backups(2, every=1), NOW, "The latest backup is verified"),
     ],
 )
 def test_the_first_sentence_is_the_answer(found: list[Backup], now: datetime, said: str) -> None:
@@ -79,7 +79,7 @@ def test_a_backup_is_late_only_by_the_promise() -> None:
     state = sample_state(found[-1].id, found[-1].time, None, None, recent=record_of(found))
     status = judge("shop", None, [CopyStatus("near", "repository", "near", place, state)], now)
     assert verdict(found, status, now).sentence == "No backup for 15 h"
-    assert verdict(found, None, now).sentence == "Last night’s backup is good"
+    assert verdict(found, None, now).sentence == "Last night’s backup is verified"
 
 
 def test_backups_that_retention_has_thinned_out_are_no_holes() -> None:
@@ -111,11 +111,11 @@ def test_a_new_backup_is_noticed_at_once(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("level", "damaged", "sentence"),
     [
-        ("coherent", "a-2", "Last night’s backup is good, but the backup of 22 Dec 20:10 is damaged"),
+        ("coherent", "a-2", "Last night’s backup is verified, but the backup of 22 Dec 20:10 is damaged"),
         # It passed an earlier verification, and another backup of last night is good.
-        ("coherent", "a-7", "Last night’s backup is good, but the backup of 24 Dec 02:10 is damaged"),
-        ("", "a-2", "The newest backup is not verified yet, but the backup of 22 Dec 20:10 is damaged"),
-        ("coherent", "of-another-storage-1", "Last night’s backup is good, but another backup is damaged"),
+        ("coherent", "a-7", "Last night’s backup is verified, but the backup of 24 Dec 02:10 is damaged"),
+        ("", "a-2", "The latest backup has not been verified yet, but the backup of 22 Dec 20:10 is damaged"),
+        ("coherent", "of-another-storage-1", "Last night’s backup is verified, but another backup is damaged"),
     ],
 )
 def test_a_damaged_backup_is_neither_hidden_nor_taken_for_another(level: str, damaged: str, sentence: str) -> None:

@@ -99,7 +99,7 @@ def test_the_printed_command_has_the_same_numbers(
     page: str, console: ConsoleClient, capsys: pytest.CaptureFixture[str]
 ) -> None:
     said = follow(console, page)
-    command = said.partition("The same on the command line backstay ")[2].partition(" Read-only.")[0]
+    command = said.partition("Equivalent command backstay ")[2].partition(" Read-only.")[0]
     assert run(shlex.split(command), dict(console.console.environment)) in (0, 3)
     summary = next(
         line for line in capsys.readouterr().out.splitlines() if re.match(r"\d+ (created|deleted|changed)", line)
@@ -118,4 +118,4 @@ def test_changes_begin_before_the_last_deletion(tmp_path: Path) -> None:
     cluster.delete(*keys[5:9])
     with served(site_of(cluster.file(tmp_path / "file"), tmp_path / "state")) as console:
         assert "9 objects were deleted" in follow(console, "/file/changes")
-        assert "3 objects have been created, and none was deleted" in follow(console, "/file/changes?from=1")
+        assert "3 objects have been created, and none deleted" in follow(console, "/file/changes?from=1")

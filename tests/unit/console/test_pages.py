@@ -59,7 +59,7 @@ def test_a_deleted_namespace_is_two_clicks_away(console: ConsoleClient) -> None:
     page = console.get(console.get(target).headers["Location"]).body
     assert "<h1>Namespace production was deleted</h1>" in page
     assert "backstay kube restore" in text_of(page)
-    before = html.unescape(re.findall(r'href="([^"]+)">See them as they were', page)[0])
+    before = html.unescape(re.findall(r'href="([^"]+)">View before deletion', page)[0])
     assert "All objects in production" in text_of(console.get(before).body)
 
 
@@ -97,7 +97,7 @@ def test_a_relative_time_leads_to_the_backup_that_it_means(console: ConsoleClien
 
 def test_an_object_shows_who_wrote_it_and_all_its_versions(console: ConsoleClient) -> None:
     said = text_of(console.get("/prod/object/deployments.apps/production/catalog").body)
-    assert "This object is gone. It was deleted" in said
+    assert "This object no longer exists. It was deleted" in said
     assert "kube-data" in said
     assert "created by kube-data" in said
     assert "backstay kube restore" in said
@@ -112,7 +112,7 @@ def test_a_difference_begins_with_who_changed_which_field(console: ConsoleClient
 def test_a_backup_leads_to_the_changes_since_the_backup_before(console: ConsoleClient) -> None:
     backups = re.findall(r'href="(/prod/backup\?[^"]+)"', console.get("/prod").body.partition("<tbody>")[2])
     pages = [console.get(html.unescape(each)).body for each in backups]
-    links = [re.findall(r'href="([^"]+)">What changed since the backup before', each) for each in pages]
+    links = [re.findall(r'href="([^"]+)">Compare with the previous backup', each) for each in pages]
     assert links[-1] == []
     headings = [text_of(console.get(html.unescape(link)).body) for [link] in links[:-1]]
     assert sum("Namespace production was deleted" in each for each in headings) == 1
@@ -171,12 +171,12 @@ def test_no_word_of_an_address_becomes_an_option(console: ConsoleClient) -> None
 
 def test_a_missing_page_offers_a_next_step(console: ConsoleClient) -> None:
     for target, said in (
-        ("/nobody", "There is no such page"),
+        ("/nobody", "Page not found"),
         ("/prod/objects?kind=nonsense", "no resource type"),
         ("/prod/object/pods/staging/nobody", "does not exist"),
         ("/prod/objects?at=2001-01-01", "no backup"),
         ("/prod/objects?rev=x", "is not a revision"),
-        ("/prod/key", "has no key after"),
+        ("/prod/key", "does not specify a key in"),
     ):
         answer = console.get(target)
         assert answer.status in (400, 404), target
@@ -215,9 +215,9 @@ def test_objects_that_lived_between_two_moments_are_listed(tmp_path: Path) -> No
     cluster.delete(b"/registry/configmaps/shop/brief")
     with served(site_of(cluster.file(tmp_path / "backup.db"), tmp_path / "state")) as console:
         said = text_of(console.get(f"/backup.db/changes?from={first}&to={cluster.revision}").body)
-    assert "1 object has changed, and none was deleted" in said
+    assert "1 object has changed, and none deleted" in said
     assert "limits ConfigMap, shop 21 Dec 11:00 by bob" in said
-    assert "Created and deleted again in between brief ConfigMap, shop" in said
+    assert "Created and deleted within this period brief ConfigMap, shop" in said
 
 
 def test_versions_are_readable_although_etcd_was_compacted(tmp_path: Path) -> None:

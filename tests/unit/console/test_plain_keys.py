@@ -62,7 +62,7 @@ def test_one_key_is_restored_by_its_name(console: ConsoleClient) -> None:
 def test_the_search_finds_folders_names_and_values(console: ConsoleClient, wanted: str, said: str) -> None:
     page = follow(console, f"/settings.db/keys?q={wanted}")
     assert said in page
-    command = shlex.split(page.partition("The same on the command line backstay ")[2].partition(" Read-only")[0])
+    command = shlex.split(page.partition("Equivalent command backstay ")[2].partition(" Read-only")[0])
     found = json.loads(console.run([*command, "-o", "json"]))
     assert len(found) == int(said.partition(" ")[0])
 
@@ -91,7 +91,7 @@ def test_a_flag_that_was_dragged_leads_to_a_revision(console: ConsoleClient, pla
 def test_a_wrong_position_is_refused(console: ConsoleClient) -> None:
     answer = console.get("/settings.db/keys?move=rev&place=x")
     assert answer.status == 400
-    assert "is not a position" in text_of(answer.body)
+    assert "is not a valid position" in text_of(answer.body)
 
 
 def test_the_size_page_counts_keys_by_folder(console: ConsoleClient) -> None:

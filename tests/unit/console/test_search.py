@@ -113,7 +113,9 @@ def test_a_search_stays_in_its_namespace_and_offers_only_kinds_with_matches(cons
 
 def test_keys_beside_the_objects_are_found(console: ConsoleClient) -> None:
     assert "40 keys below /calico/" in follow(console, "/k.db/objects?q=/calico/")
-    assert link(console, "/k.db/objects?q=block7", "Keys that are not objects have this text in their name")
+    assert link(
+        console, "/k.db/objects?q=block7", "This text also appears in the names of keys that are not Kubernetes objects"
+    )
     assert "1 key with Block7 in the name" in follow(console, "/k.db/keys?q=block7")
     assert follow(console, "/k.db/keys?prefix=/calico").count("… Block") == 2 * 40  # beside the list, and for phones
 
@@ -143,5 +145,5 @@ def test_cells_are_sorted_by_value_and_not_by_text(cells: list[str]) -> None:
 
 def test_an_object_leads_to_its_pods_and_its_owner(console: ConsoleClient) -> None:
     deployment = "/k.db/object/deployments.apps/shop/web"
-    assert names(console, link(console, deployment, "Its Pods")) == ["shop/web-1", "shop/web-2"]
+    assert names(console, link(console, deployment, "Pods")) == ["shop/web-1", "shop/web-2"]
     assert link(console, "/k.db/object/pods/shop/web-1", "web") == deployment

@@ -79,7 +79,7 @@ def test_the_backups_before_a_damaged_entry_are_listed_and_can_be_opened(directo
     damaged.write_bytes(b"half")
     with served(site := site_in(directory, str(directory / "near"))) as console:
         page = follow(console, "/prod")
-        assert "The backups are damaged" in page
+        assert "The backups are corrupt" in page
         assert "2 of 2" in page
         assert "/minutes 6" in follow(console, "/prod/keys")
         assert f"--at {site.datasets['prod'].backups[-1].id} --to restored.db" in follow(console, "/prod/backup")
@@ -92,7 +92,7 @@ def test_if_the_first_storage_is_gone_the_page_shows_the_other(directory: Path) 
         assert "backstay restore far" in follow(console, "/prod/backup")
     assert "! cannot be read" in page
     assert "far · all times in UTC" in page
-    assert "Make one with" not in page
+    assert "Take a backup with" not in page
 
 
 @pytest.mark.parametrize("is_copy", [False, True])

@@ -71,7 +71,7 @@ def test_json_keeps_its_numbers_escapes_and_repeated_names(console: ConsoleClien
     page = follow(console, "/file/key?k=/json&only=1")
     for stored in ('"version": 1.10,', "1e400", '"host": "first",', '"host": "second",', '"\\u00e9 {a, b}"', "[]"):
         assert stored in page
-    assert "1.1 1.10" in page.partition("Its versions")[2]
+    assert "1.1 1.10" in page.partition("Version history")[2]
     assert "{a,  b}" in console.get("/file/key?k=/json&only=1").body
 
 
@@ -80,7 +80,7 @@ def test_a_value_that_was_written_twice_is_displayed(console: ConsoleClient) -> 
 
 
 def test_long_values_that_differ_near_the_end_look_different(console: ConsoleClient) -> None:
-    assert "aaa old new" in follow(console, "/file/key?k=/digest").partition("Its versions")[2]
+    assert "aaa old new" in follow(console, "/file/key?k=/digest").partition("Version history")[2]
     field = field_of("image", "x/" + "a b " * 50 + "1", "x/" + "a b " * 50 + "2")
     assert (field.old, field.new) == ("1", "2")
 

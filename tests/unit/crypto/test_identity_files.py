@@ -54,14 +54,14 @@ ELLIPTIC = ec.generate_private_key(ec.SECP256R1()).private_bytes(Encoding.PEM, P
 @pytest.mark.parametrize(
     ("text", "what", "next_step"),
     [
-        ("AGE-PLUGIN-YUBIKEY-1QQQ", "identities of age plugins", "age -d -i"),
-        ("AGE-SECRET-KEY-PQ-1QQQ", "post-quantum identities", "age -d -i"),
+        ("AGE-PLUGIN-YUBIKEY-1QQQ", "age plugin identities", "age -d -i"),
+        ("AGE-SECRET-KEY-PQ-1QQQ", "post-quantum age identities", "age -d -i"),
         ("age-encryption.org/v1\n-> scrypt", "is itself encrypted", "age -d"),
         ("AGE-SECRET-KEY-1QQQ", "mistyped", ""),
-        ("age1qqq", "the file has a public key, which cannot decrypt", ""),
-        ("", "the file contains no identity", ""),
-        (f"# Root key\nBACKSTAY-SIGNING-KEY-{'0' * 64}", "a key that signs", "recipient list"),
-        (LOCKED, "cannot be used", "remove the passphrase of the copy"),
+        ("age1qqq", "the file contains a public key, which cannot be used for decryption", ""),
+        ("", "the file does not contain an identity", ""),
+        (f"# Root key\nBACKSTAY-SIGNING-KEY-{'0' * 64}", "a signing key", "recipient list"),
+        (LOCKED, "cannot be used", "make a copy of the key file, remove its passphrase"),
         (ELLIPTIC.decode(), "cannot be used", "ed25519 and RSA"),
     ],
 )

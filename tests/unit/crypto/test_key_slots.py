@@ -58,7 +58,7 @@ def test_a_passphrase_is_an_identity_of_its_own() -> None:
     "change", [{"memory_kib": 1 << 30}, {"iterations": 10**6}, {"lanes": 0}, {"salt": b""}, {"memory_kib": 1}]
 )
 def test_a_rule_that_would_take_all_memory_is_refused(change: dict[str, object]) -> None:
-    with pytest.raises(ValueError, match="settings for the passphrase"):
+    with pytest.raises(ValueError, match="passphrase parameters"):
         PassphraseRule(**{"salt": bytes(16), **change})  # type: ignore[arg-type]
 
 

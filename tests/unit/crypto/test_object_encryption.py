@@ -67,7 +67,7 @@ def test_a_frame_and_a_salt_have_their_sizes() -> None:
     with pytest.raises(ValueError, match="too large"):
         writer.frame(bytes(LARGEST_FRAME - TAG_SIZE + 1))
     for salt in (SALT[1:], SALT + b"x"):
-        with pytest.raises(ValueError, match="a salt must have 32 bytes"):
+        with pytest.raises(ValueError, match="a salt must be 32 bytes"):
             SealWriter(ObjectClass.BASE, REPOSITORY, KEY, salt)
 
 

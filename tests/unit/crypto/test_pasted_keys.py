@@ -63,8 +63,8 @@ def test_a_key_in_a_comment_does_not_count() -> None:
 @pytest.mark.parametrize(
     ("text", "said"),
     [
-        (IDENTITY.secret[:-3], "letters instead of 74"),
-        (IDENTITY.secret.replace("Q", "P", 1), "one of its letters"),
+        (IDENTITY.secret[:-3], "characters, expected 74"),
+        (IDENTITY.secret.replace("Q", "P", 1), "one of its characters"),
         ("age13aqvttdk3ujkyjh9kg2w5an6dmy5mq5a84a4uxk3hfhnugfc9p0sy5p2wh", "public key"),
         ("ssh-ed25519 AAAA me", "public key"),
     ],

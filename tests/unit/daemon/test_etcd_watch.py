@@ -50,4 +50,7 @@ def test_a_timeout_is_reported_as_a_timeout_and_not_as_a_member_that_is_down() -
         with_answer(Trouble(), EtcdAnswer([one]), (), is_outage_told=False).pending[0].evidence
         for one in (slow, refused)
     ]
-    assert [text.partition(" (")[0] for text in evidence] == ["A request to etcd timed out", "No member of etcd serves"]
+    assert [text.partition(" (")[0] for text in evidence] == [
+        "A request to etcd timed out",
+        "All etcd members are unavailable",
+    ]

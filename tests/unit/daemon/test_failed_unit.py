@@ -19,7 +19,7 @@ def test_the_error_is_that_of_the_last_run() -> None:
 @pytest.mark.parametrize(
     ("result", "status", "words"),
     [
-        ("exit-code", "226", "could not set up its sandbox"),
+        ("exit-code", "226", "could not set up the unit's sandbox"),
         ("oom-kill", "9", "lack of memory"),
         ("timeout", "15", "took too long"),
     ],

@@ -40,5 +40,5 @@ def test_lost_data_and_a_place_that_was_not_examined_forbid_an_all_clear(code: s
 @pytest.mark.parametrize("code", ["certificate-expires-soon", "mode-too-open", "slow-disk"])
 def test_an_accepted_warning_is_listed_and_is_no_cause(code: str) -> None:
     diagnosis = diagnose_with(ALL, replace(TRIGGERS[code](), accepted_codes=(code,)))
-    assert diagnosis.summary == "Nothing is wrong."
+    assert diagnosis.summary == "No problems found."
     assert {finding.code for finding in diagnosis.accepted} == {code}

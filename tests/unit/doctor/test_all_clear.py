@@ -1,4 +1,4 @@
-"""doctor's "Nothing is wrong" needs the verdict "healthy": for each voter in the list of members, and each etcd of the host."""
+"""doctor's "No problems found" needs the verdict "healthy": for each voter in the list of members, and each etcd of the host."""
 
 import socket
 from dataclasses import replace
@@ -77,13 +77,13 @@ def test_the_peer_port_of_a_member_that_serves_must_be_reached(listens: bool, ca
 
 def test_a_learner_or_a_former_member_is_not_missed() -> None:
     assert said(listing(replace(THIRD, is_learner=True), peers=(peer("cp3", THIRD_URL),))).cause == "none"
-    assert said(facts(peers=(peer("cp3", THIRD_URL),))).summary == "Nothing is wrong."
+    assert said(facts(peers=(peer("cp3", THIRD_URL),))).summary == "No problems found."
 
 
 def test_selected_checks_do_not_call_a_dead_etcd_all_right() -> None:
     answer = diagnose_with([disk.space], facts(**DEAD))
     assert (answer.cause, answer.findings) == ("none", ())
-    assert "Nothing is wrong" not in answer.summary
+    assert "No problems found" not in answer.summary
 
 
 def test_a_second_etcd_of_the_host_must_be_healthy_too() -> None:

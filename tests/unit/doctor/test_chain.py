@@ -154,7 +154,7 @@ def test_an_etcd_in_another_network_namespace_is_not_waited_for() -> None:
 
 def test_without_an_error_the_last_line_of_a_log_shows_how_its_program_has_ended() -> None:
     log = parse_log("etcd-0", ["==> The cluster cannot be recovered!", "Stopped etcd.service."], restarts=3)
-    assert log.ending == "3 restarts; its last line: ==> The cluster cannot be recovered!"
+    assert log.ending == "3 restarts; last log line: ==> The cluster cannot be recovered!"
 
 
 def test_lost_data_comes_before_the_start_of_an_api_server() -> None:
@@ -179,7 +179,7 @@ def test_the_screen_shows_each_broken_link_and_how_a_process_has_ended() -> None
     lines = as_text(of, said(of), None, verbose=False).splitlines()
     assert [line for line in lines if line.startswith("       ") and "  " in line.strip()] == [
         "       kubectl     it times out",
-        "       API server  its check of etcd fails at /readyz",
+        "       API server  the etcd check in /readyz is failing",
         "       etcd        down; 7 restarts; panic: something new",
     ]
 

@@ -33,7 +33,7 @@ UNIT = "[Service]\nExecStart=/usr/bin/etcd --name=cp1 --data-dir=/var/lib/etcd {
 def test_a_recovery_that_would_be_refused_gives_way_to_what_it_needs_first() -> None:
     answer = said(facts(**DEAD, stored=DAMAGED, refusal=Refusal("a flag is dangerous", "remove the flag")))
     assert (answer.cause, answer.next_command) == ("database-damaged", "")
-    assert answer.decision == "a recovery cannot begin yet: a flag is dangerous. First, remove the flag"
+    assert answer.decision == "recovery cannot start yet: a flag is dangerous. First, remove the flag"
 
 
 def test_the_kubelet_is_started_for_a_recovery_if_etcd_cannot_start_on_its_data() -> None:
@@ -99,7 +99,7 @@ def fail_to_lock(root: Path) -> None:
 INTACT_DATA: dict[str, tuple[Callable[[Path], None], str]] = {
     "disk-unmounted": (unmount, "not mounted"),
     "other-disk": (mount_other_disk, "operating system"),
-    "log-elsewhere": (move_log, "newer write-ahead log"),
+    "log-elsewhere": (move_log, "newer WAL"),
     "file-system-unsuitable": (fail_to_lock, "file system"),
 }
 

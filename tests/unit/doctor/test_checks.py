@@ -43,10 +43,10 @@ def test_every_finding_has_a_trigger(code: str) -> None:
 @pytest.mark.parametrize(
     ("release", "history", "step"),
     [
-        ("3.6", History(v2_keys=("/1",)), "before the upgrade to etcd 3.6, delete the v2 keys"),
+        ("3.6", History(v2_keys=("/1",)), "delete the v2 keys before upgrading to etcd 3.6"),
         ("3.5", History(storage_version="3.6.0"), "backstay ctl downgrade enable"),
-        ("3.7", History(old_entry=12), "before the upgrade, run etcd 3.6"),
-        ("3.6", History(learners=("b", "c")), "before the upgrade, run every member"),
+        ("3.7", History(old_entry=12), "before upgrading, run etcd 3.6"),
+        ("3.6", History(learners=("b", "c")), "before upgrading, start every member"),
     ],
 )
 def test_before_an_upgrade_no_step_is_for_an_etcd_that_already_fails(release: str, history: History, step: str) -> None:

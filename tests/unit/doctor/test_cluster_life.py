@@ -85,7 +85,7 @@ def test_the_first_member_names_the_new_one_that_took_its_quorum() -> None:
         )
     )
     answer = found(grown)
-    assert (answer.cause, "listed for 10.0.0.9, but has never started" in answer.sentence) == ("quorum-lost", True)
+    assert (answer.cause, "registered for 10.0.0.9 but has never started" in answer.sentence) == ("quorum-lost", True)
     assert answer.next_command.startswith("ssh 10.0.0.9 sudo backstay doctor")
     assert "recover --stand-by && sudo backstay recover --from /var/lib/etcd --gone 3" in answer.decision
 
@@ -126,7 +126,7 @@ def test_a_member_whose_host_is_gone_can_be_replaced() -> None:
     silent = EndpointHealth(Endpoint.parse("https://10.0.0.2:2379"), problem=errors.EndpointUnreachable("no answer"))
     answer = found(facts(live=live([health(), silent], members=(member(2), other))))
     assert answer.cause == "member-unreachable"
-    assert "replace a lost host with `sudo backstay recover --join URL`" in answer.decision
+    assert "If a host is lost, replace it with `sudo backstay recover --join URL`" in answer.decision
 
 
 def test_data_that_can_be_read_goes_before_a_backup_also_if_etcd_calls_it_damaged() -> None:
@@ -181,7 +181,7 @@ def test_the_last_message_of_k0s_is_an_error_of_its_journal() -> None:
 def test_no_backup_puts_a_whole_cluster_back_because_of_one_member(changes: dict[str, Any]) -> None:
     answer = found(down(peers=OTHERS, stored=StoredFacts(Path("db"), None, (DAMAGE,)), **changes))
     assert answer.decision.startswith(
-        "the other members have all data, so do not restore a backup; replace this member"
+        "do not restore a backup, because the other members have all the data. Replace this member instead"
     )
     assert answer.next_command == "sudo backstay ctl member list -w table --endpoints https://10.0.0.2:2379"
 
@@ -213,7 +213,7 @@ def test_a_plain_file_of_the_emptied_etcd_is_not_named_for_a_restore_by_hand() -
         ),
         (
             "preparing server: bootstrap data already found and encrypted with different token",
-            "the token of the cluster",
+            "the cluster token",
         ),
         (
             "/var/lib/rancher/k3s/server/cred/passwd newer than datastore and could cause a cluster outage.",
@@ -223,7 +223,7 @@ def test_a_plain_file_of_the_emptied_etcd_is_not_named_for_a_restore_by_hand() -
             "failed to validate server configuration: critical configuration value mismatch between servers",
             "same values",
         ),
-        ("ETCD join failed: etcdserver: unhealthy cluster", "accepts no new member"),
+        ("ETCD join failed: etcdserver: unhealthy cluster", "does not accept new members"),
         ("K3S_TOKEN is required to join a cluster", "sudo backstay recover --join https://10.0.0.2:2379"),
         ("a new reason", "sudo journalctl --no-pager -n 50 -u k3s"),
     ],

@@ -63,7 +63,7 @@ def test_one_shared_stall_without_elections_is_no_warning() -> None:
 def test_the_syncs_row_covers_the_hour_of_the_symptoms() -> None:
     cell = cell_of(facts(vitals=stalled_in_turn(elections=3)), Row.SYNCS)
     assert cell.is_marked
-    assert cell.text == "1 took up to 6.0 s in the last hour; 1 ms since its start"
+    assert cell.text == "1 took up to 6.0 s in the last hour; 1 ms since startup"
 
 
 def test_a_sync_beyond_the_last_bucket_is_shown() -> None:

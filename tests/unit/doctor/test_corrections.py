@@ -181,7 +181,7 @@ def test_only_a_person_replaces_a_container_without_a_program(tmp_path: Path) ->
         None,
         ["sudo", "docker", "inspect"],
     )
-    assert "docker needs a new container" in found.decision
+    assert "with Docker, this requires recreating the container" in found.decision
 
 
 def test_the_owners_of_an_operating_system_stay(tmp_path: Path) -> None:
@@ -207,7 +207,7 @@ def test_a_container_that_is_killed_again_and_again_needs_more_memory(tmp_path: 
     last = "etcd.service: Main process exited, code=exited, status=137/n/a"
     found = said(replace(of, log=log_of("journalctl -u etcd", (last,), killed=2)))
     assert found.cause == "out-of-memory"
-    assert "memory limit of its container" in found.decision
+    assert "container memory limit" in found.decision
 
 
 def test_an_error_of_docker_is_shown(tmp_path: Path) -> None:
@@ -305,7 +305,7 @@ def test_the_only_data_is_copied_out_of_a_container_that_no_longer_starts(tmp_pa
     (copy,) = first.repair.steps
     copy.apply(Machine(LocalHost(tmp_path), LocalDisk(), SystemClock(), None, lambda _: None))
     assert (tmp_path / "var/lib/etcd-data/called").read_text().startswith("cp --archive etcd:/data ")
-    assert "its data is inside the container" in said(of).decision
+    assert "the data is stored inside the container" in said(of).decision
     assert "hunter2" not in f"{first} {said(of)}"
 
 

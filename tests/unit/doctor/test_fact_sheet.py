@@ -63,7 +63,7 @@ def test_the_causes_are_frozen() -> None:
 def test_a_sound_cluster_has_no_mark_and_shows_its_sheet_only_on_request() -> None:
     sound = facts(vitals=gained({}, {}, {}))
     assert sheet_of(sound).marked == []
-    assert screen(FACTS) == "OK:    Nothing is wrong."
+    assert screen(FACTS) == "OK:    No problems found."
     assert "database     210 MB of 2.1 GB; revision 5000" in screen(FACTS, verbose=True)
 
 
@@ -112,19 +112,19 @@ def test_two_quick_restarts_forbid_an_all_clear_and_show_the_address_of_the_prob
     etcd = replace(INSTALLATION, flags=flags, liveness_url="http://127.0.0.1:2381")
     killed = facts(installation=etcd, vitals=logged(*lives(2, "received signal; shutting down"), restarts=2))
     said = " ".join(screen(killed).split())
-    assert said.startswith("OK: etcd serves now, but some facts are unusual.")
+    assert said.startswith("OK: etcd is accepting requests, but some readings are unusual.")
     assert "2 restarts" in said
     warned = replace(killed, private_paths=TRIGGERS["mode-too-open"]().private_paths)
-    assert screen(warned).startswith("OK:    etcd serves now, but some facts are unusual.")
-    assert "the liveness probe asks 127.0.0.1:2381, but etcd listens at 10.0.0.1:2381" in said
+    assert screen(warned).startswith("OK:    etcd is accepting requests, but some readings are unusual.")
+    assert "the liveness probe checks 127.0.0.1:2381, but etcd listens on 10.0.0.1:2381" in said
 
 
 def test_quick_restarts_that_may_be_upkeep_are_named_but_not_marked() -> None:
     restarted = facts(vitals=logged(*lives(3, "received signal; shutting down")))
     assert sheet_of(restarted).marked == []
     assert screen(restarted).splitlines() == [
-        "OK:    Nothing is wrong.",
-        "PAST:  cp2 has just restarted, 2 times in all",
+        "OK:    No problems found.",
+        "PAST:  cp2 has just restarted (2 restarts in total)",
     ]
 
 
@@ -161,7 +161,9 @@ def test_a_member_that_the_others_do_not_list_is_marked() -> None:
 
 def test_an_empty_database_file_is_no_empty_store_while_the_wal_has_more() -> None:
     lagging, empty = (replace(DOWN, stored=own_files(revision=1, last=last)) for last in (5, 0))
-    assert texts(lagging, Row.DATABASE)[0].startswith("! no key in its file, but 5 later records in the WAL")
+    assert texts(lagging, Row.DATABASE)[0].startswith(
+        "! the database contains no keys, but the WAL contains 5 later records"
+    )
     assert texts(empty, Row.DATABASE)[0].split(";")[0] == "! no key"
 
 
@@ -203,7 +205,7 @@ def test_a_refusal_of_the_api_server_is_no_sound_link() -> None:
     diagnosis = diagnose_with(checks.ALL, closed)
     assert [link.state for link in diagnosis.links[:2]] == ["unknown", "unknown"]
     assert "whether the API server is ready" in " ".join(screen(closed).split())
-    assert not diagnosis.summary.startswith("Nothing is wrong")
+    assert not diagnosis.summary.startswith("No problems found")
 
 
 @pytest.mark.parametrize(
@@ -257,7 +259,7 @@ def test_a_variable_that_etcd_refuses_is_quoted_instead_of_the_report_of_systemd
 
 
 def test_the_process_at_the_port_of_etcd_is_shown() -> None:
-    assert "listens at port" in texts(TRIGGERS["port-taken"](), Row.PROCESS)[0]
+    assert "is listening on port" in texts(TRIGGERS["port-taken"](), Row.PROCESS)[0]
 
 
 def test_a_host_with_a_set_up_and_without_etcd_leads_to_recover() -> None:
@@ -282,7 +284,7 @@ def test_a_static_pod_without_any_volume_has_its_data_in_its_container(tmp_path:
     (tmp_path / "var/log/pods/kube-system_etcd-cp1_0a").mkdir(parents=True)
     etcd = read_etcd(HostFiles(tmp_path), "/etcd.yaml", InstallationKind.STATIC_POD)
     assert etcd.liveness_url == "http://127.0.0.1:2381"
-    assert texts(facts(installation=etcd), Row.DATA) == ["! only inside its container: no volume is mounted"]
+    assert texts(facts(installation=etcd), Row.DATA) == ["! only inside the container (no volume mounted)"]
 
 
 @pytest.mark.parametrize(

@@ -170,7 +170,7 @@ def test_a_download_that_failed_is_no_program(tmp_path: Path) -> None:
     program = tmp_path / "etcd"
     program.write_text("<html>404</html>")
     program.chmod(0o755)
-    assert machine.why_not_run(program) == "it is an archive or a web page, and not a program"
+    assert machine.why_not_run(program) == "it is an archive or a web page, not an executable"
     program.chmod(0o644)
     assert machine.why_not_run(program) == "it is not executable"
 

@@ -62,4 +62,4 @@ def test_the_load_balancer_is_blamed_only_if_no_api_server_answers_through_it(
     answer = said(facts(api_server=replace(api_server(), kubectl=result)))
     assert answer.cause == "api-server-not-ready"
     assert ("load balancer" in answer.decision) is is_blamed
-    assert ("does not reach" in answer.sentence) is is_blamed
+    assert ("cannot reach" in answer.sentence) is is_blamed

@@ -28,7 +28,7 @@ def test_members_that_do_not_answer_are_unknown_and_not_empty() -> None:
     log = log_of("etcd.log", ["request sent was ignored by remote peer due to cluster ID mismatch"])
     answer = said(down(stored=own_files(*PEER_URLS, revision=1), peers=silent, log=log))
     assert (answer.cause, answer.repair) == ("data-apart", None)
-    assert "etcd runs on cp2 and cp3, but does not answer this host" in answer.decision
+    assert "etcd is running on cp2 and cp3 but is unreachable from this host" in answer.decision
 
 
 def test_a_member_that_was_restored_alone_joins_also_without_a_log() -> None:

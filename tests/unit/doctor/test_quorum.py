@@ -16,7 +16,7 @@ WORDS = log_of("log", (ELECTION.format("01"), ELECTED, ELECTION.format("04"), EL
 @pytest.mark.parametrize(
     ("others", "expected"),
     [
-        ((), "The cluster has no quorum, since 2026-12-24 13:04 UTC or earlier: too few members are alive"),
+        ((), "The cluster has lost quorum, since 2026-12-24 13:04 UTC or earlier: too few members are running"),
         (
             (CP2, CP3),
             "This member has no quorum, since 2026-12-24 13:04 UTC or earlier. The cluster needs 2 of its 3 members: "
@@ -24,7 +24,7 @@ WORDS = log_of("log", (ELECTION.format("01"), ELECTED, ELECTION.format("04"), EL
         ),
         (
             (RUNNING,),
-            "2 of 2 members run, but have no leader, since 2026-12-24 13:04 UTC or earlier: "
+            "2 of 2 members are running but have no leader, since 2026-12-24 13:04 UTC or earlier: "
             "they may be overloaded, or not reach each other",
         ),
     ],

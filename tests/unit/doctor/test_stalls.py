@@ -101,7 +101,9 @@ def test_the_elections_of_a_rolling_restart_and_of_a_moved_leader_are_silent() -
     ],
 )
 def test_one_event_is_a_line_and_three_in_an_hour_are_a_warning(line: str, expected: str) -> None:
-    assert screen(facts(vitals=logged((1000, line)))).startswith("OK: etcd serves now, but has had trouble. PAST:")
+    assert screen(facts(vitals=logged((1000, line)))).startswith(
+        "OK: etcd is accepting requests, but had problems recently. PAST:"
+    )
     assert warned(logged(*((ago, line) for ago in THRICE))) == [expected]
     assert find_ailments(logged(*((ago + 3600, line) for ago in THRICE))) == []
 
@@ -125,7 +127,7 @@ def test_heavy_requests_are_named_by_their_keys_unless_they_are_rare_or_pages(li
 @pytest.mark.parametrize(
     ("last_words", "reason"),
     [
-        ("", "without a message"),
+        ("", "no message logged"),
         ("panic: runtime error: index out of range", "index out of range"),
         ("etcd.service: Failed with result 'oom-kill'.", "lack of memory"),
         ("etcd.service: Main process exited, code=killed, status=9/KILL", "9/KILL"),
@@ -133,7 +135,7 @@ def test_heavy_requests_are_named_by_their_keys_unless_they_are_rare_or_pages(li
 )
 def test_crashes_are_named_with_their_reason(last_words: str, reason: str) -> None:
     said = screen(facts(vitals=logged(*lives(4, last_words))))
-    assert said.startswith("CAUSE: etcd on cp2 crashes again and again PROOF: member cp2: 3 crashes")
+    assert said.startswith("CAUSE: etcd on cp2 is crashing repeatedly PROOF: member cp2: 3 crashes")
     assert reason in said
 
 
@@ -177,13 +179,13 @@ def test_an_unknown_cause_comes_with_what_was_seen_what_is_sound_and_what_was_no
     unstable = facts(vitals=logged(*((ago, line) for ago in THRICE for line in (ELECTED, mismatch))))
     said = screen(unstable)
     assert said.startswith(
-        "etcd is not healthy, and doctor has no proof of why. This is what it saw. SEEN: 3 elections"
+        "etcd is unhealthy, but doctor could not determine the cause. Observed symptoms: SEEN: 3 elections"
     )
     assert 'cp2: 3 times "request cluster ID mismatch", last at 18:13 UTC' in said
     background = diagnose_with(checks.ALL, unstable).background
     assert background.fine == ("disk speed", "disk space", "quota", "certificates", "clock")
     assert background.log == '3 times "request cluster ID mismatch" on cp2, last at 18:13 UTC'
-    assert background.unread == ("etcd's log on cp1 and cp3",)
+    assert background.unread == ("the etcd log on cp1 and cp3",)
 
 
 def test_writes_that_fail_now_are_a_warning() -> None:

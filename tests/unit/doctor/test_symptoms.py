@@ -65,10 +65,10 @@ def calls(service: str, method: str, *, waiting: int = 0, code: str = "OK") -> t
 ILL = {
     "RangeStream requests take about 4 s": calls("etcdserverpb.KV", "RangeStream", waiting=20),
     "4 restarts in its log": logged(*lives(5, SIGNAL)),
-    "5 restarts in all": logged(*lives(2, SIGNAL), restarts=5),
+    "5 restarts in total": logged(*lives(2, SIGNAL), restarts=5),
     "3 crashes": logged(*lives(4)),
     "address already in use": logged((9, HARMLESS), (8, HARMLESS), (7, IN_USE)),
-    "907 open files of at most 1,024": with_reading(watched(), open_files=907, most_files=1024),
+    "907 open files (limit 1,024)": with_reading(watched(), open_files=907, most_files=1024),
     "reads take 0.4 s": with_reading(SLOW_READS, heartbeat=0.5),
     "3 of doctor's requests failed": watched(answers=(3.0,) * 2, failures=("no answer",) * 3),
     "slowest: Authenticate": logged((9, LOGIN), (6, LOGIN), (3, LOGIN)),
@@ -117,7 +117,7 @@ def test_new_settings_excuse_no_crash() -> None:
 def test_changed_files_are_shown_only_with_a_symptom() -> None:
     changed = facts(newer_files=(Path("/pki/ca.crt"),))
     assert "ca.crt" not in screen(changed)
-    assert "changed since the start: ca.crt" in screen(replace(changed, vitals=SLOW_READS))
+    assert "changed since startup: ca.crt" in screen(replace(changed, vitals=SLOW_READS))
 
 
 def test_a_new_ca_leads_to_a_restart() -> None:

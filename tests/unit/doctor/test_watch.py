@@ -56,7 +56,7 @@ def test_a_disk_that_fills_over_three_days_gets_one_alert_at_least_a_day_before(
     told = alerts(lambda at: with_free(60 - 20 * (at - at % step) / DAY + noise.random() / 10), range(0, 3 * DAY, 15))
     ((minute, troubles),) = told.items()
     assert minute <= 2 * DAY
-    assert "at this rate it is full in about" in troubles["disk-low"]
+    assert "at this rate it will be full in about" in troubles["disk-low"]
 
 
 def test_a_quota_that_fills_steadily_is_told_with_its_time() -> None:
@@ -106,8 +106,8 @@ def test_a_member_is_missed_only_if_the_others_miss_it_for_longer_than_a_reboot(
 @pytest.mark.parametrize(
     ("cluster", "evidence"),
     [
-        (0xAB, "an etcd of another cluster answers there: cluster ab"),
-        (None, "it answers neither this host nor the other members"),
+        (0xAB, "an etcd from a different cluster (ab) is responding at its address"),
+        (None, "the member cannot be reached from this host or from the other members"),
     ],
 )
 def test_a_member_whose_host_has_founded_another_cluster_is_not_called_silent(
@@ -155,7 +155,7 @@ def test_the_history_dates_the_stall_of_last_night_and_its_backup() -> None:
     samples = sampled(lambda at: after if at > -500 else Counters(), range(-600, 1, 5))
     (own,) = gained({})
     (found,) = find_ailments([replace(own, periods=tuple(periods_of(samples, "1", samples[-1].readings["1"])))])
-    assert found.evidence == "etcd stalled between 10:10 and 10:15 UTC; a backup of cp1 ran in these minutes"
+    assert found.evidence == "etcd stalled between 10:10 and 10:15 UTC; a backup of cp1 was running at the time"
 
 
 def test_the_history_stays_small_even_if_etcd_always_stalls() -> None:

@@ -21,8 +21,8 @@ from backstay.snapshot.opened.mapped_files import source_error
         (errno.EACCES, 0, "root_squash"),
         (errno.EACCES, 1000, "with sudo"),
         (errno.EROFS, 0, "read-only"),
-        (errno.ESTALE, 1000, "mount it again"),
-        (errno.ENOTCONN, 0, "mount it again"),
+        (errno.ESTALE, 1000, "remount the share"),
+        (errno.ENOTCONN, 0, "remount the share"),
     ],
 )
 def test_sudo_is_advised_only_where_it_helps(
@@ -71,7 +71,7 @@ def test_a_share_whose_files_belong_to_the_mount_gets_the_file_and_one_warning(
         write_durable(LocalDisk(), tmp_path / name, b"content")
     assert (tmp_path / "second").read_bytes() == b"content"
     assert len(said) == 1
-    assert "restrict who may read" in said[0]
+    assert "enforce file permissions" in said[0]
 
 
 def test_an_address_in_place_of_a_file_must_be_downloaded_first() -> None:

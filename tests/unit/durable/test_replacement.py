@@ -73,7 +73,7 @@ def test_the_link_of_another_user_does_not_lead_root_to_its_own_files(file: Path
     link, content = tmp_path / "link", file.read_bytes()
     link.symlink_to(file)
     os.lchown(link, OTHER, OTHER)
-    with pytest.raises(errors.BackstayError, match="does not write through the link"):
+    with pytest.raises(errors.BackstayError, match="refusing to write through the symbolic link"):
         replace(link)
     assert file.read_bytes() == content
 

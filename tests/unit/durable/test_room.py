@@ -251,7 +251,7 @@ def test_a_tmpfs_has_only_the_room_that_memory_can_spare(
     disk: SimpleNamespace, memory: int, size: int, can_wait: bool, is_granted: bool
 ) -> None:
     disk.memory = memory * MIB
-    with contextlib.nullcontext() if is_granted else pytest.raises(OSError, match="tmpfs, which takes memory"):
+    with contextlib.nullcontext() if is_granted else pytest.raises(OSError, match=r"stored in memory \(tmpfs\)"):
         room.grant_room(Path("/dev/shm"), size * MIB, can_wait=can_wait)
 
 

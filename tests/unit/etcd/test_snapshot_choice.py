@@ -38,7 +38,7 @@ def chosen(*healths: EndpointHealth) -> tuple[str, str]:
 
 def test_a_follower_spares_the_leader() -> None:
     assert chosen(member(1), member(2), member(3))[0] == "member-2"
-    assert "so the leader has no extra load" in chosen(member(1), member(2))[1]
+    assert "avoids extra load on the leader" in chosen(member(1), member(2))[1]
 
 
 def test_the_follower_that_has_applied_most_is_taken() -> None:
@@ -54,7 +54,7 @@ def test_the_leader_is_better_than_a_follower_that_lags() -> None:
 
 
 def test_a_single_endpoint_is_always_chosen() -> None:
-    assert "the only endpoint that was given" in chosen(member(1))[1]
+    assert "the only endpoint specified" in chosen(member(1))[1]
 
 
 def test_learners_the_silent_and_the_corrupt_are_passed_over() -> None:
@@ -66,7 +66,7 @@ def test_learners_the_silent_and_the_corrupt_are_passed_over() -> None:
 def test_without_a_quorum_the_one_that_has_applied_most_is_taken_and_said_to_lag() -> None:
     host, why = chosen(member(2, applied=10, fault="etcdserver: no leader"), member(3, applied=20, fault="no leader"))
     assert host == "member-3"
-    assert "may lack the newest writes" in why
+    assert "may be missing recent writes" in why
 
 
 def test_when_none_fits_each_endpoint_says_why() -> None:

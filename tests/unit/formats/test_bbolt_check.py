@@ -192,7 +192,10 @@ def test_a_free_list_of_70_000_pages_uses_the_wide_count() -> None:
     lost = [number for number in range(2 + pages, 200) if number != 150]
     found = findings(data + bytes(70_200 * 4096 - len(data)))
     assert [(finding.code, finding.evidence) for finding in found] == [
-        ("bbolt-page-lost", f"free pages that the list lacks: {len(lost)}, the first is {lost[0]}")
+        (
+            "bbolt-page-lost",
+            f"unused pages are missing from the freelist ({len(lost)} in total), starting with page {lost[0]}",
+        )
     ]
 
 

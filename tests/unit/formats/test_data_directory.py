@@ -110,9 +110,9 @@ def test_directories_that_others_may_enter_are_named() -> None:
     contents = check_directory(opened)
     assert set(codes(contents)) == {"directory-mode"}
     assert {finding.subject: finding.evidence for finding in contents.findings} == {
-        ".": "the mode is 0755, not 0700",
-        "member": "the mode is 0750, not 0700",
-        "member/snap": "the mode is 0755, not 0700",
+        ".": "the permissions are 0755, expected 0700",
+        "member": "the permissions are 0750, expected 0700",
+        "member/snap": "the permissions are 0755, expected 0700",
     }
 
 

@@ -32,8 +32,8 @@ def test_a_file_of_windows_is_read(encoding: str) -> None:
     ("text", "why"),
     [
         ("a: 1\nb: [", "line 3"),
-        ("\ta: 1", "line 1: the line has a tab"),
-        ("a:\u00a01\nb: 2", "line 1: the line has a no-break space"),
+        ("\ta: 1", "line 1: the line contains a tab"),
+        ("a:\u00a01\nb: 2", "line 1: the line contains a no-break space"),
         ("[" * 5000, "line"),
     ],
 )

@@ -188,7 +188,7 @@ def test_many_findings_of_one_kind_are_counted_in_the_last_one() -> None:
     items = [put(2 * n, b"a%d" % n) for n in range(1, 500)]
     found = [finding for finding in survey_of(items).findings if finding.code == "revision-gap"]
     assert len(found) == MAX_FINDINGS
-    assert found[-1].evidence == f"more problems of this kind: {499 - 1 - MAX_FINDINGS + 1}"
+    assert found[-1].evidence == f"additional problems of this type: {499 - 1 - MAX_FINDINGS + 1}"
 
 
 def test_leases_follow_the_newest_put_of_each_key() -> None:

@@ -162,7 +162,7 @@ def test_a_gap_is_an_error_and_earlier_records_are_returned() -> None:
     log = read(segment([normal(1), normal(2), normal(4), STATE]))
     assert codes(log) == ["log-gap"]
     assert log.findings[0].severity is Severity.ERROR
-    assert "entry 4 follows instead of entry 3" in log.findings[0].evidence
+    assert "expected entry 3, found entry 4" in log.findings[0].evidence
     assert indexes(log) == [1, 2]
 
 

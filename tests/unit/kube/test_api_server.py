@@ -144,11 +144,11 @@ def test_several_files_are_merged_and_the_first_entry_counts(tmp_path: Path) -> 
 @pytest.mark.parametrize(
     ("content", "why"),
     [
-        ("a: [", "cannot be read"), ("[]", "not a kubeconfig"), ("{}", "no context is chosen"),
-        ("current-context: a\ncontexts: [{name: b}]", "the kubeconfig has no context 'a'"),
+        ("a: [", "cannot be read"), ("[]", "not a kubeconfig"), ("{}", "no context is selected"),
+        ("current-context: a\ncontexts: [{name: b}]", "the context 'a' does not exist in the kubeconfig"),
         ("current-context: a\ncontexts: [{name: a, context: {cluster: b}}]\nclusters: [{name: c}]", "names the cluster 'b'"),
         ("current-context: a\ncontexts: [{name: a, context: {}}]", "cannot be used"),
-        ("current-context: 3\ncontexts: 7\nclusters: {a: b}", "the kubeconfig has no context '3'"),
+        ("current-context: 3\ncontexts: 7\nclusters: {a: b}", "the context '3' does not exist in the kubeconfig"),
     ],
 )  # fmt: skip
 def test_a_file_that_cannot_be_used_is_named(content: str, why: str, tmp_path: Path) -> None:

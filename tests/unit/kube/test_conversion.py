@@ -127,4 +127,4 @@ def test_an_unconvertible_object_is_shown_as_stored_with_the_reason(
     said = capsys.readouterr()
     assert json.loads(said.out)["items"][0]["size"] == 1
     assert "shown in their stored API version" in said.err
-    assert "only the webhook of its definition can convert it" in said.err
+    assert "can only be converted by the CRD's conversion webhook" in said.err

@@ -68,18 +68,18 @@ def test_a_plugin_is_named_as_the_api_server_takes_it(kms: str, tmp_path: Path) 
 REFUSED: dict[str, tuple[str, str, int, str]] = {
     "a tab": ("      - aescbc", "\t- aescbc", 6, "a tab"),
     "a no-break space": ("- identity", "-\u00a0identity", 10, "a no-break space"),
-    "a fence of Markdown": ("apiVersion", "```yaml\napiVersion", 1, "the fence of a code block"),
+    "a fence of Markdown": ("apiVersion", "```yaml\napiVersion", 1, "a Markdown code fence"),
     "a number for a name": ("key1", "010", 8, "a number without quotes"),
     "a yes for a name": ("key1", "yes", 8, "a boolean without quotes"),
     "a field in capitals": ("aescbc", "AESCBC", 6, "`AESCBC` is not a known field"),
-    "a resource in capitals": ("[secrets]", "[Secrets]", 4, "lowercase plurals"),
+    "a resource in capitals": ("[secrets]", "[Secrets]", 4, "lowercase and plural"),
     "a field twice": ("kind: ", "kind: X\nkind: ", 3, "twice"),
     "an empty identity": ("identity: {}", "identity:", 10, "exactly one provider"),
     "an empty entry": ("  - resources", "  -\n  - resources", 4, "is empty"),
     "an empty secret": (SECRET, "", 9, "missing or empty"),
-    "a variable": (SECRET, "${KEY}", 9, "not base64"),
-    "a blank in the secret": (SECRET, f"'{SECRET} '", 9, "not base64"),
-    "a masked resource": ("[secrets]", "['*.*']\n    providers: [identity: {}]\n  - resources: [secrets]", 6, "includes it"),
+    "a variable": (SECRET, "${KEY}", 9, "not valid base64"),
+    "a blank in the secret": (SECRET, f"'{SECRET} '", 9, "not valid base64"),
+    "a masked resource": ("[secrets]", "['*.*']\n    providers: [identity: {}]\n  - resources: [secrets]", 6, "already matched by the earlier entry"),
     "another kind": ("EncryptionConfiguration", "Deployment", 1, "not an EncryptionConfiguration"),
 }  # fmt: skip
 

@@ -91,7 +91,7 @@ def test_an_export_names_what_its_objects_need_and_the_target_lacks(
     assert run([*words, "-n", "team"], {}) == 0
     assert "PriorityClass high (for deployments.apps team/web)" in capsys.readouterr().err
     assert run(words, {}) == 0
-    assert "export these objects too" not in capsys.readouterr().err
+    assert "should also be exported" not in capsys.readouterr().err
 
 
 def test_a_free_volume_is_not_called_taken(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
@@ -107,7 +107,7 @@ def test_a_free_volume_is_not_called_taken(tmp_path: Path, capsys: pytest.Captur
     held = {"namespace": "shop", "name": "data", "uid": "old"}
     assert run(["kube", "export", str(store(claimRef=held)), "-o", "-"], {}) == 0
     assert (
-        "waits: disk; a volume goes to its new claim when you remove the uid from its spec.claimRef"
+        "waits: disk; to bind a volume to its new PVC and keep its data, remove the uid from its spec.claimRef"
         in capsys.readouterr().err
     )
 

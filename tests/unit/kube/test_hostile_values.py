@@ -125,7 +125,7 @@ def test_a_small_value_cannot_become_a_large_object() -> None:
     value = envelope("v1", "PodList", bytes_field(2, b"") * 700_000)
     assert len(value) < 1_500_000
     found = read(KEYS[0], value)
-    assert found.problem is not None and "too many messages" in found.problem.text
+    assert found.problem is not None and "too many protobuf messages" in found.problem.text
     assert len(json.dumps(found.json)) < 10 << 20
 
 

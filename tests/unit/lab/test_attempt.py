@@ -42,7 +42,7 @@ def test_an_attempt_from_another_release_can_be_restarted(place: LabDirectory) -
     write_attempt(place, Attempt("exam", began=100.0))
     file = place.behind / "attempt.json"
     file.write_text(file.read_text().replace('"version": 1', '"version": 99'))
-    with pytest.raises(BackstayError, match="another release") as refused:
+    with pytest.raises(BackstayError, match="a different version") as refused:
         read_attempt(place)
     assert "backstay lab reset exam" in refused.value.next_step
 

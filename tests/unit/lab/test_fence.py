@@ -79,7 +79,7 @@ def test_no_other_address_is_asked(program: str, place: LabDirectory) -> None:
         address = f"127.0.0.1:{somebody.getsockname()[1]}"
         done = typed(place, program, "--endpoints", address, "get", "/")
         assert done.returncode == 1
-        assert f"{address} does not belong to this lab" in done.stderr
+        assert f"{address} is not part of this lab" in done.stderr
         with pytest.raises(TimeoutError):
             somebody.accept()
 
@@ -92,12 +92,12 @@ def test_a_process_of_the_lab_cannot_connect_elsewhere(place: LabDirectory) -> N
             f"socket.create_connection(('127.0.0.1', {port}))"
         )
         done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True)
-        assert "does not belong to this lab" in done.stderr
+        assert "is not part of this lab" in done.stderr
 
 
 def test_a_path_of_a_real_server_is_answered_with_the_labs_path(place: LabDirectory) -> None:
     done = typed(place, "etcdutl", "snapshot", "restore", "x.db", "--data-dir=/var/lib/etcd-restore")
-    assert "write var/lib/etcd-restore, without the first slash" in done.stderr
+    assert "use var/lib/etcd-restore without the leading slash" in done.stderr
 
 
 def test_a_lab_that_is_begun_in_another_finds_the_real_etcd(place: LabDirectory, tmp_path: Path) -> None:
@@ -116,7 +116,7 @@ def test_a_control_plane_is_refused_and_so_is_root(tmp_path: Path, monkeypatch: 
     with pytest.raises(BackstayError, match="part of a cluster"):
         refuse_machine((tmp_path,))
     monkeypatch.setattr(os, "geteuid", lambda: 0)
-    with pytest.raises(BackstayError, match="do not run as root"):
+    with pytest.raises(BackstayError, match="cannot be run as root"):
         refuse_machine((tmp_path / "absent",))
 
 

@@ -127,5 +127,5 @@ def test_a_removed_pod_runs_until_its_process_has_ended(host: Host) -> None:
 @pytest.mark.parametrize("url", ["https://0.0.0.0:4711", "https://127.0.0.1:2379", "http://10.0.0.1:4711"])
 def test_no_server_listens_or_looks_elsewhere(url: str, host: Host) -> None:
     host.write("etcd.yaml", f"--listen-client-urls={url}")
-    host.wait_for(lambda: any("does not belong to this lab" in each.problem for each in read_containers(host.behind)))
+    host.wait_for(lambda: any("is not part of this lab" in each.problem for each in read_containers(host.behind)))
     assert host.kubelet.process("etcd") is None

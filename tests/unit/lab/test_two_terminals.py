@@ -32,4 +32,4 @@ def test_one_console_at_a_time_gets_the_socket_of_the_shell() -> None:
 
         assert console().stdout.strip() == str(outside.getsockname())
         console_socket.claim_socket(shell).detach()
-        assert "another console runs" in console().stderr
+        assert "another console is already running" in console().stderr

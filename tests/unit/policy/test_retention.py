@@ -215,17 +215,17 @@ def test_days_are_those_of_the_zone_and_weeks_begin_on_monday() -> None:
 
 @pytest.mark.parametrize("text", ["", "0m", "m", "15m:", ":7d", "7 d", "1x:1d", "15m:7d:1", "-1d:7d", "999999h:1d"])
 def test_a_rule_that_means_nothing_is_refused(text: str) -> None:
-    with pytest.raises(ValueError, match=r"is not a|must be one whole number"):
+    with pytest.raises(ValueError, match=r"is not a|must be an integer"):
         Rule.parse(text)
 
 
 def test_a_number_alone_is_refused_with_the_rule_for_so_many_days() -> None:
-    with pytest.raises(ValueError, match="write 1d:15d to keep 15 daily backups"):
+    with pytest.raises(ValueError, match="use 1d:15d to keep 15 daily backups"):
         Rule.parse("15")
 
 
 def test_a_rule_with_its_halves_swapped_is_refused_with_the_right_one() -> None:
-    with pytest.raises(ValueError, match="write 1d:30d to keep one backup of every 1d for 30d"):
+    with pytest.raises(ValueError, match="use 1d:30d to keep one backup per 1d for 30d"):
         Rule.parse("30d:1d")
 
 

@@ -29,8 +29,8 @@ def test_a_tier_keeps_points_as_long_as_it_says(tier: Tier) -> None:
     ("every", "keep", "rpo", "reason"),
     [
         ("1h", "30d", "15m", "cannot meet"),
-        ("1m", "30d", "4m", "the shortest is 5m"),
-        ("1d", "6h", "2d", "but the next backup is made only after"),
+        ("1m", "30d", "4m", "the minimum is 5m"),
+        ("1d", "6h", "2d", "shorter than the backup interval of"),
     ],
 )
 def test_a_tier_that_contradicts_itself_is_refused(every: str, keep: str, rpo: str, reason: str) -> None:

@@ -122,7 +122,7 @@ def test_a_snapshot_is_refused_while_a_host_has_newer_data() -> None:
             problem = refused(found, gone=ALL_GONE)
             assert (
                 isinstance(problem, errors.DirectoryOutdone)
-                and "revision 11, and the snapshot only revision 10" in problem.why
+                and "revision 11, but the snapshot is only at revision 10" in problem.why
             )
         else:
             refuse_unasked(found, "", ALL_GONE)
@@ -130,7 +130,7 @@ def test_a_snapshot_is_refused_while_a_host_has_newer_data() -> None:
 
 def test_a_founder_does_not_answer_for_the_old_cluster() -> None:
     votes = (Vote("cp2", "cp1", NOW - 60, has_founded=True),)
-    assert "cp2 already belongs to a newer cluster" in refused(facts(votes=votes)).why
+    assert "cp2 already belongs to a cluster that is newer" in refused(facts(votes=votes)).why
 
 
 @pytest.mark.parametrize(
@@ -154,7 +154,7 @@ def test_two_fresh_lines_without_a_target_host_are_not_called_old() -> None:
 
 
 def test_a_majority_is_offered_only_where_more_than_one_vote_is_missing() -> None:
-    enough = "more than half of the members are enough"
+    enough = "a majority of the members, including this host, is enough"
     assert enough in refused(facts()).next_step
     assert enough not in refused(facts(), gone=("cp3",)).next_step
 
@@ -162,7 +162,7 @@ def test_a_majority_is_offered_only_where_more_than_one_vote_is_missing() -> Non
 def test_all_hosts_must_agree_only_after_a_standby_without_a_target_host() -> None:
     others = tuple(Member(MemberId(number), (f"http://cp{number}:2380",), f"cp{number}") for number in range(2, 6))
     voted = facts(old=SimpleNamespace(own=FIRST, others=others), votes=(Vote("cp2", "cp1", NOW - 60),))
-    everybody = "needs a --seen option from every other host"
+    everybody = "a --seen option is required from every other host"
     assert everybody not in refused(voted).why
     voted.voter = Voter("cp1", is_open=True)
     assert everybody in refused(voted).why
@@ -289,7 +289,7 @@ def test_the_long_log_of_an_emptied_member_is_not_the_better_data() -> None:
 
 def test_a_shorter_log_with_more_revisions_has_another_history() -> None:
     found = facts(adopts_log=True, last_entry=EntryId(2, 50), seen=(survivor(7, 9, revision=101),), source=source(3, 7))
-    assert "contradicts the data of cp2" in refused(found, gone=ALL_GONE).what
+    assert "conflicts with the data on cp2" in refused(found, gone=ALL_GONE).what
 
 
 def test_a_majority_is_not_enough_after_a_standby_without_a_target_host() -> None:

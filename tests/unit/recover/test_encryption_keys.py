@@ -56,7 +56,7 @@ def test_an_overwritten_key_comes_first_only_if_a_lucky_padding_would_hide_it(tm
     old, new = f"{kind}:one:a", f"{kind}:one:b"
     keys = plan(tmp_path, secrets(old, 1000), configuration(new), [configuration(old)])
     assert (names(keys), keys.unreadable) == (["one", "one"], ())
-    assert ("must come first" in keys.notices[-1]) is (kind == "aescbc")
+    assert ("must be listed first" in keys.notices[-1]) is (kind == "aescbc")
 
 
 def test_plain_values_get_identity_and_a_resource_that_is_no_longer_encrypted_stays_so(tmp_path: Path) -> None:
@@ -75,7 +75,7 @@ def test_what_cannot_be_added_is_named(tmp_path: Path) -> None:
     keys = plan(tmp_path, of_kms, configuration("aesgcm:two:b"), [configuration("kms:cloud")])
     assert (keys.text, "the kms key `cloud`" in keys.unreadable[0]) == ("", True)
     keys = plan(tmp_path, secrets("aesgcm:one:a"), "", [configuration("aesgcm:one:a")], path="")
-    assert (keys.text, "no --encryption-provider-config" in keys.unreadable[0]) == ("", True)
+    assert (keys.text, "not configured with --encryption-provider-config" in keys.unreadable[0]) == ("", True)
 
 
 def test_the_file_behind_a_link_is_replaced_and_keeps_its_mode(tmp_path: Path) -> None:

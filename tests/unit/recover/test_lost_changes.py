@@ -49,7 +49,7 @@ def test_a_later_state_of_the_same_cluster_gives_the_exact_loss(seed: int, tmp_p
 def test_a_cluster_that_began_again_on_an_emptied_disk_gives_no_numbers(seed: int, tmp_path: Path) -> None:
     source = random.Random(seed)
     snapshot, old = aged(started(source), source), aged(started(source), source) if seed else Cluster()
-    assert "emptied disk" in loss_of(snapshot, old, tmp_path).why_unknown
+    assert "wiped disk" in loss_of(snapshot, old, tmp_path).why_unknown
 
 
 def test_a_cluster_that_went_on_from_an_earlier_backup_gives_no_numbers(tmp_path: Path) -> None:
@@ -68,7 +68,7 @@ def test_data_that_ends_before_the_snapshot_gives_no_numbers(seed: int, tmp_path
     old = aged(started(source), source)
     snapshot = aged(old, source)
     snapshot.put(b"key", b"later")
-    assert "before the snapshot" in loss_of(snapshot, old, tmp_path).why_unknown
+    assert "older than the snapshot" in loss_of(snapshot, old, tmp_path).why_unknown
 
 
 def test_the_revisions_that_an_earlier_recovery_has_skipped_are_no_loss(tmp_path: Path) -> None:

@@ -49,7 +49,7 @@ FAULTS = {
     "but it listens on http://0.0.0.0:2380": {"listen_urls": ("http://0.0.0.0:2380",)},
     "no other host can reach cp1": {"urls": ("http://localhost:2380",), "listen_urls": ()},
     "have the same peer URL": {"urls": ("https://10.0.0.2:2380",), "certificate": certificate("10.0.0.2")},
-    "cannot join a cluster of etcd": {"version": "3.4.37"},
+    "cannot join an etcd": {"version": "3.4.37"},
 }
 HARMLESS = {
     "a forwarded port": {"listen_urls": ("https://0.0.0.0:12380",)},

@@ -144,10 +144,10 @@ def test_the_option_overrides_the_default(default: PkiAction, without_option: Pk
     ("difference", "doubt"),
     [
         ({"name": "cp9"}, "cp9 is not a control-plane node"),
-        ({"is_unused": False}, "does not hold a new, unused cluster"),
+        ({"is_unused": False}, "is not a new, unused cluster"),
         ({"kept_keys": [TOKEN_KEY]}, "may have been rotated"),
         ({"unread_backups": ["a later backup"]}, "could not be checked"),
-        ({"absent_hosts": ["cp2"]}, "does not cover cp2"),
+        ({"absent_hosts": ["cp2"]}, "does not include cp2"),
     ],
 )
 def test_a_reinstallation_needs_all_of_its_evidence(difference: dict[str, Any], doubt: str) -> None:

@@ -32,7 +32,7 @@ def test_a_snapshot_that_was_replaced_since_the_plan_was_made_is_not_restored(tm
         plan=plan, disk=LocalDisk(), progress=SilentProgress(), source=examined, built=None, unpacking=None
     )
     replace(snapshot, snapshot_of(b"n", keys=6))
-    with pytest.raises(BackstayError, match="has changed since it was examined") as raised:
+    with pytest.raises(BackstayError, match="has changed since it was inspected") as raised:
         new_data.restore(cast(Any, work))
     assert isinstance(raised.value, errors.SourceChanged)
     assert not target.exists()

@@ -235,10 +235,10 @@ def mounted_inside(node: ControlPlane) -> LocalHost:
     ("prepare", "kind", "word"),
     [
         (mounted_inside, errors.StartPrevented.kind, "would hide the restored data after a reboot"),
-        (absent_disk, errors.InstallationUnclear.kind, "names a disk for this directory"),
+        (absent_disk, errors.InstallationUnclear.kind, "specifies a disk for this directory"),
         (expire, errors.StartPrevented.kind, "server certificate"),
         (no_kubelet, errors.StartPrevented.kind, "kubelet"),
-        (failing_kubelet, errors.StartPrevented.kind, "the kubelet fails again and again"),
+        (failing_kubelet, errors.StartPrevented.kind, "the kubelet keeps failing"),
         (taken_port, errors.StartPrevented.kind, "haproxy"),
         (unmounted, errors.InstallationUnclear.kind, "exists only inside the container"),
     ],

@@ -179,5 +179,5 @@ def test_other_keys_than_the_plan_has_counted_are_refused(tmp_path: Path) -> Non
     cluster = new_cluster()
     unread.restore(DataDirOptions(cluster, (Target("default", tmp_path / "right"),)), **TOOLS)
     unread.fingerprint.keys.hashes.pop()
-    with pytest.raises(errors.PointUnproven, match="differs from the plan"):
+    with pytest.raises(errors.PointUnproven, match="does not match the plan"):
         unread.restore(DataDirOptions(cluster, (Target("default", tmp_path / "wrong"),)), **TOOLS)

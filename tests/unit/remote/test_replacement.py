@@ -59,12 +59,15 @@ def test_only_the_member_at_the_address_of_the_pod_is_removed() -> None:
 @pytest.mark.parametrize(
     ("found", "why"),
     [
-        (members(c={"status": Status.RUNS}), "does not serve in c"),
+        (members(c={"status": Status.RUNS}), "is not serving requests in c"),
         (members(c={"cluster_id": 8}), "different clusters"),
         (members(b={"status": Status.SERVES, "cluster_id": 8}), "different clusters"),
-        (members(b={"peer_urls": (URLS["c"],)}), "not exactly"),
-        (members(a={"lists": (*LISTED, Member(4, ("http://d:2380",), "d"))}), "not exactly"),
-        (members(a={"lists": ()}), "has not given the list"),
+        (members(b={"peer_urls": (URLS["c"],)}), "do not match the remaining etcd members"),
+        (
+            members(a={"lists": (*LISTED, Member(4, ("http://d:2380",), "d"))}),
+            "do not match the remaining etcd members",
+        ),
+        (members(a={"lists": ()}), "did not return its member list"),
         (members(initial=(URLS["a"], URLS["b"])), "--initial-cluster"),
     ],
 )

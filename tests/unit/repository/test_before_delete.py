@@ -105,7 +105,7 @@ def test_an_encrypted_namespace_is_refused_with_a_state_that_is_certain() -> Non
     repo = backed_up((NAMESPACE, ENCRYPTED), (POD, b"1"), (NAMESPACE, ENCRYPTED), (POD, None), (NAMESPACE, None))
     with pytest.raises(errors.PointNotFound, match="cannot tell") as raised:
         found(repo)
-    assert "@3` is certainly before it" in raised.value.next_step
+    assert "@3` is known to precede the deletion" in raised.value.next_step
 
 
 def test_another_encrypted_object_is_in_doubt_only_if_it_was_changed() -> None:
@@ -113,7 +113,7 @@ def test_another_encrypted_object_is_in_doubt_only_if_it_was_changed() -> None:
     assert (unchanged.revision, unchanged.doubt) == (2, "")
     changed = found(backed_up((POD, ENCRYPTED), (POD, ENCRYPTED), (POD, None)), POD)
     assert changed.revision == 3
-    assert "may already be Terminating" in changed.doubt
+    assert "was already Terminating" in changed.doubt
 
 
 def test_an_object_of_a_terminating_namespace_comes_with_the_key_of_the_namespace() -> None:

@@ -166,7 +166,7 @@ def test_a_stolen_agents_key_cannot_let_the_history_go_that_the_policy_keeps(rep
     with pytest.raises(BackstayError) as raised:
         sweep(repo.repository(), repo.writer, clock=repo.clock)
     assert isinstance(raised.value, errors.RetentionRefused)
-    assert "lose their older revisions" in str(raised.value)
+    assert "lose their revision history" in str(raised.value)
     sweep(repo.repository(), repo.writer, clock=repo.clock, policies=[ClusterPolicy(HOURLY, "other")])
     assert {run.name for each in points for run in each.runs} <= repo.run_names()
     sweep(repo.repository(), repo.writer, clock=repo.clock, policies=[ClusterPolicy(HOURLY, "prod")])

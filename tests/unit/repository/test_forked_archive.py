@@ -78,7 +78,7 @@ def test_a_revision_in_both_branches_is_refused_with_the_address_of_each(fork: F
         fork.keys_at(f"{fork.backup}@{fork.common + 2}")
     addresses = re.findall(r"--at ([^`]+)", str(raised.value.next_step))
     assert list(map(fork.keys_at, addresses)) == [{b"/lost"}, {b"/new"}]
-    with pytest.raises(errors.PointNotFound, match="no branch"):
+    with pytest.raises(errors.PointNotFound, match="does not have a branch"):
         fork.keys_at(f"{fork.backup}@{fork.common + 2}.00000000")
 
 

@@ -83,10 +83,10 @@ def test_a_chain_whose_runs_are_missing_doubled_or_in_another_order_is_refused()
     wrong = {
         (first, second): "begins at revision",
         (base, base, first, second): "begins at revision",
-        (base, second, first): "does not continue the file before it",
+        (base, second, first): "does not continue from the previous file",
         (base, first, first, second): "begins at revision",
-        (base, second): "does not continue the file before it",
-        (base, first): "its files end at revision",
+        (base, second): "does not continue from the previous file",
+        (base, first): "the backup's data files end at revision",
     }
     for runs, why in wrong.items():
         reader.manifest = replace(point, runs=runs)

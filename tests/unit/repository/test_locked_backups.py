@@ -63,7 +63,7 @@ def test_what_the_newest_backup_answers_needs_no_key(nights: Nights, at: str) ->
 
 @pytest.mark.parametrize("at", ["7", "night1", "before-delete:gone-1"])
 def test_what_only_an_older_backup_has_is_not_called_absent(nights: Nights, at: str) -> None:
-    with pytest.raises(errors.KeyUnavailable, match="needs a secret key"):
+    with pytest.raises(errors.KeyUnavailable, match="requires a private key"):
         nights.chosen(at)
     assert nights.chosen(at, has_key=True).point == nights.points[1]
 
@@ -117,7 +117,7 @@ def test_the_newest_state_is_in_doubt_only_if_locked_batches_go_on_after_it() ->
     points = repo.catalogue().points
     assert choose_newest(repo.repository(), points).state.revision == 14
     state, _ = choose_newest(host, points)
-    assert state.revision is None and "no available key" in state.doubt
+    assert state.revision is None and "none of the available keys" in state.doubt
     with pytest.raises(errors.KeyUnavailable):
         choose(host, points, "before-delete:gone-2")
 

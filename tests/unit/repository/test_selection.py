@@ -270,4 +270,4 @@ def test_the_last_backup_of_a_moment_is_chosen_and_a_clock_step_hides_nothing() 
 def test_an_empty_repository_says_that_it_has_no_backup(repo: SampleRepository, wanted: str) -> None:
     with pytest.raises(BackstayError) as raised:
         choose(repo.repository(), (), wanted)
-    assert isinstance(raised.value, errors.PointNotFound) and "has no backups yet" in str(raised.value)
+    assert isinstance(raised.value, errors.PointNotFound) and "does not contain any backups yet" in str(raised.value)

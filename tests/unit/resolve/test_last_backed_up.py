@@ -108,7 +108,7 @@ def test_a_unit_that_has_run_since_is_a_question_until_it_is_backed_up(host: Mac
     host.back_up("app")
     since = last_backed_up(host.root / "state", str(host.file), [URL]).since
     os.utime(database, (since + 1, since + 1))
-    with pytest.raises(errors.InstallationUnclear, match="is not the installed one"):
+    with pytest.raises(errors.InstallationUnclear, match="not from the etcd that is installed"):
         host.chosen()
     assert host.chosen(only_examines=True) == "the installation"
     host.back_up("package", is_hidden=True)

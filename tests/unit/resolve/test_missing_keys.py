@@ -29,8 +29,8 @@ NO_ROLE = "error sending request for url (http://169.254.169.254/token)"
     [
         (S3, "External AWS credential provider: NoCredentials: ~/.aws/credentials has no section [default]\n\nDebug source:",
          "no section [default]", "--preserve-env"),
-        (GCS, NO_ROLE, "no role", "gcloud auth application-default login"),
-        (AZURE, NO_ROLE, "no role", "AZURE_STORAGE_KEY"),
+        (GCS, NO_ROLE, "does not have an assigned role", "gcloud auth application-default login"),
+        (AZURE, NO_ROLE, "does not have an assigned role", "AZURE_STORAGE_KEY"),
         (GCS, "Server returned non-2xx status code: 403 Forbidden: Provided scope(s) are not authorized", "", "storage-rw"),
         (S3, "Unable to extract metadata from headers: ETag Header missing from response", "web console", "endpoint"),
     ],
@@ -92,4 +92,4 @@ def test_an_ssh_key_for_a_repository_is_named(tmp_path: Path) -> None:
         (str(key),), {}, None, is_given=True, has_passphrase=False, asks_services=False, has_read=False, has_asked=False
     )
     hints.explain_missing_key(problem, tried)
-    assert "an SSH key was given" in problem.why
+    assert "an SSH key was specified" in problem.why

@@ -21,8 +21,8 @@ def read(root: Path, content: bytes) -> dict[str, str]:
         ("A=hunter2\n".encode("utf-16"), "not UTF-8"),
         ("A=hunter2\n".encode("utf-16-le"), "UTF-16"),
         ("A=hunter2\u00fc\n".encode("cp1252"), "not UTF-8"),
-        (b"A=hunter2 # old\n", "a comment after a value"),
-        (b'A="hunter2"  # old\n', "a comment after a value"),
+        (b"A=hunter2 # old\n", "a trailing comment"),
+        (b'A="hunter2"  # old\n', "a trailing comment"),
     ],
 )
 def test_a_file_that_systemd_would_misread_is_rejected(tmp_path: Path, content: bytes, cause: str) -> None:

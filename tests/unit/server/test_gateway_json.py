@@ -131,7 +131,7 @@ def test_bytes_are_read_from_every_base64(data: bytes, for_urls: bool, padded: b
 
 @pytest.mark.parametrize("text", ["A", "!!!!", "A===", "AAAA=", "-+AA", "AA=A", "é"])
 def test_invalid_base64_is_refused(text: str) -> None:
-    with pytest.raises(JsonError, match="key must be a string in base64"):
+    with pytest.raises(JsonError, match="key must be a base64-encoded string"):
         decoded(json.dumps({"key": text}).encode())
 
 

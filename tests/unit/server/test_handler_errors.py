@@ -326,7 +326,7 @@ def test_a_view_of_a_backup_refuses_every_write() -> None:
     served = HandlerWithStore(read_only=True)
     read_only = (
         PRECONDITION,
-        "backstay: this backup is served read-only; to change data, restore it and serve the result",
+        "backstay: this backup is served read-only; to modify the data, restore the backup and serve the restored directory",
     )
     assert served.put(b"k") == read_only
     for op, request in (

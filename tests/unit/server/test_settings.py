@@ -334,7 +334,7 @@ def test_certificate_filters_without_client_cert_auth_get_a_warning(flag: str) -
     def told(**more: str) -> list[object]:
         found = resolved(cert_file="c", key_file="k", listen_client_urls="https://127.0.0.1:1", **more)
         return [
-            each.fields.get("flag") for each in found.notices if "no client certificates are required" in each.message
+            each.fields.get("flag") for each in found.notices if "client certificates are not required" in each.message
         ]
 
     assert told(**{flag: "x"}) == [f"--{flag}"]
@@ -342,5 +342,5 @@ def test_certificate_filters_without_client_cert_auth_get_a_warning(flag: str) -
 
 
 def test_disabling_fsync_gets_a_warning() -> None:
-    assert any("power cut" in each.message for each in resolved(unsafe_no_fsync="true").notices)
+    assert any("power failure" in each.message for each in resolved(unsafe_no_fsync="true").notices)
     assert not resolved().notices

@@ -192,7 +192,7 @@ def test_a_log_that_a_restore_began_is_not_the_whole_store(tmp_path: Path) -> No
     (data / "member/snap/db").unlink()
     with pytest.raises(BackstayError, match="has no database") as refused:
         open_directory(data)
-    assert isinstance(refused.value, errors.DirectoryInconsistent) and "a restore created" in refused.value.why
+    assert isinstance(refused.value, errors.DirectoryInconsistent) and "created by a restore" in refused.value.why
 
 
 def test_the_minimal_directory_of_a_foreign_writer_opens(tmp_path: Path) -> None:

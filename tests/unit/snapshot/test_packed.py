@@ -95,10 +95,10 @@ OTHERS = {
     "snapshot.db.enc": (b"Salted__" + bytes(50), "encrypted with openssl"),
     "etcd.yaml": (b"apiVersion: v1\nkind: Pod\n", "YAML"),
     "_etcd_backup.meta": (b'{"etcdVersion": "3.5.9"}', "JSON"),
-    "Incr-00000002-00000003-1733841022": (b"[{}]", "incremental backup of etcd-backup-restore"),
+    "Incr-00000002-00000003-1733841022": (b"[{}]", "incremental backup from etcd-backup-restore"),
     "pki.tar.gz": (
         _tar("w:gz", **{"ca.crt": b"-----BEGIN", "ca.key": b"-----BEGIN"}),
-        "the archive contains no snapshot",
+        "the archive does not contain a snapshot",
     ),
     "two.zip": (_zip(monday=SNAPSHOT, tuesday=SNAPSHOT), "the archive contains 2 snapshots"),
 }
@@ -121,7 +121,7 @@ def test_the_database_of_another_program_is_not_called_damaged(tmp_path: Path) -
     with open_file(tmp_path / "meta.db") as store, pytest.raises(BackstayError) as raised:
         next(store.records())
     assert "was not written by etcd" in str(raised.value)
-    assert raised.value.next_step == "specify a snapshot of etcd"
+    assert raised.value.next_step == "specify an etcd snapshot"
 
 
 def test_an_encrypted_snapshot_asks_for_its_identity(tmp_path: Path) -> None:

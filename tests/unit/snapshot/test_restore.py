@@ -229,7 +229,7 @@ def test_alarms_are_carried_or_cleared_and_named_in_the_plan(source: Path, tmp_p
 
 def test_the_plan_says_that_the_password_of_root_is_still_needed(tmp_path: Path) -> None:
     plan = restore_one(golden_snapshot("3.7.3", tmp_path), tmp_path / "data").plan
-    assert any("you need the password of root" in notice for notice in plan.notices)
+    assert any("you need the root password" in notice for notice in plan.notices)
 
 
 def test_unknown_buckets_and_entries_are_preserved(tmp_path: Path) -> None:
@@ -297,10 +297,10 @@ def test_a_file_without_the_hash_is_restored_when_its_owner_says_so(tmp_path: Pa
 def test_the_database_of_a_data_directory_is_recognised(tmp_path: Path) -> None:
     directory = golden.unpack("3.5.35/killed", tmp_path / "killed")
     problem = refused(errors.TrailerMissing.kind, directory / "member" / "snap" / "db", tmp_path)
-    assert f"restore the whole directory: specify `{directory}` instead" in problem.next_step
+    assert f"specify `{directory}` to restore the entire directory" in problem.next_step
     older = shutil.copy(directory / "member" / "snap" / "db", directory / "member" / "snap" / "db.monday")
     problem = refused(errors.TrailerMissing.kind, Path(older), tmp_path)
-    assert "restore the whole directory" not in problem.next_step, "the directory has another database"
+    assert "restore the entire directory" not in problem.next_step, "the directory has another database"
 
 
 def test_an_existing_target_is_never_changed(source: Path, tmp_path: Path) -> None:

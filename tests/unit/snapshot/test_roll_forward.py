@@ -97,7 +97,7 @@ def test_every_later_write_is_added(tmp_path: Path, first: int, implementation: 
     )
     report = rolled(backup, member.directory(tmp_path / "data", first=first), member)
     assert (report.revision, report.writes, report.ending, report.left_out) == (24, 13, Ending.END, 0)
-    assert report.summary == "13 writes from the log, up to revision 24; the log was read to its end"
+    assert report.summary == "13 writes from the WAL, up to revision 24; the WAL was read to the end"
 
 
 def test_a_single_member_has_acknowledged_writes_beyond_its_commit_index(tmp_path: Path) -> None:
@@ -141,7 +141,7 @@ def test_damage_in_the_middle_ends_the_log_and_is_reported(tmp_path: Path, harm:
     change(segment(member.directory(tmp_path / "data")), b"x" * 1_500, harm)
     report = rolled(backup, tmp_path / "data", member)
     assert (report.writes, report.ending, report.left_out, report.is_complete) == (10, Ending.DAMAGED, 6, False)
-    assert "later writes may be missing: the log cannot be used after entry 23" in report.summary
+    assert "later writes may be missing: the WAL is unusable after entry 23" in report.summary
 
 
 def test_damage_before_the_backup_does_not_matter(tmp_path: Path) -> None:
@@ -182,7 +182,7 @@ def test_it_ends_before_a_request_that_only_some_releases_apply(
     ask(member)
     member.ask(Put(b"after"), user="root")
     report = rolled(backup, member.directory(tmp_path / "data"), member)
-    assert (report.writes, report.ending) == (10, Ending.UNUSABLE) and "some releases of etcd" in report.why
+    assert (report.writes, report.ending) == (10, Ending.UNUSABLE) and "depends on the etcd version" in report.why
 
 
 def test_a_put_that_the_alarm_has_refused_is_not_added(tmp_path: Path) -> None:
@@ -208,10 +208,10 @@ def test_history_that_the_cluster_has_compacted_is_left_out(tmp_path: Path) -> N
 
 def test_a_log_that_begins_after_the_backup_or_ends_before_it_proves_nothing(tmp_path: Path) -> None:
     member, backup = backed_up(tmp_path)
-    assert "the log begins only with entry 14" in refusal(backup, member.directory(tmp_path / "purged", first=14))
-    assert "the log ends at entry 3" in refusal(backup, SmallMember().directory(tmp_path / "new cluster"))
+    assert "the WAL does not start until entry 14" in refusal(backup, member.directory(tmp_path / "purged", first=14))
+    assert "the WAL ends at entry 3" in refusal(backup, SmallMember().directory(tmp_path / "new cluster"))
     segment(tmp_path / "purged").unlink()
-    assert refusal(backup, tmp_path / "purged") == "the log has no readable entries"
+    assert refusal(backup, tmp_path / "purged") == "the WAL has no readable entries"
 
 
 def test_the_terms_must_be_equal(tmp_path: Path) -> None:
@@ -219,7 +219,7 @@ def test_the_terms_must_be_equal(tmp_path: Path) -> None:
     other.term = 3
     _, backup = backed_up(tmp_path, other)
     member, _ = backed_up(tmp_path, name="ours")
-    assert "has term 2 in the log, but term 3 in the backup" in refusal(backup, member.directory(tmp_path / "data"))
+    assert "has term 2 in the WAL but term 3 in the backup" in refusal(backup, member.directory(tmp_path / "data"))
 
 
 @pytest.mark.parametrize("first", [1, PURGED])
@@ -246,7 +246,7 @@ def test_a_compacted_write_that_the_log_lacks_is_found(tmp_path: Path) -> None:
         member.put("same", 20)
         member.ask(Put(b"beat"), Compaction(20))
     why = refusal(members[0].backup(tmp_path / "backup.db"), members[1].directory(tmp_path / "data", first=PURGED))
-    assert why.endswith("the log does not have the write of revision 5")
+    assert why.endswith("the WAL does not contain the write for revision 5")
 
 
 def test_writes_that_repeat_are_no_proof(tmp_path: Path) -> None:
@@ -256,7 +256,7 @@ def test_writes_that_repeat_are_no_proof(tmp_path: Path) -> None:
     backup = member.backup(tmp_path / "backup.db")
     member.ask(*[Put(b"beat", b"1"), Put(b"beat", b"2")] * 2)
     for first in (7, len(member.entries) - 4):
-        assert "only writes that repeat" in refusal(backup, member.directory(tmp_path / str(first), first=first))
+        assert "too little distinctive data" in refusal(backup, member.directory(tmp_path / str(first), first=first))
     assert rolled(backup, member.directory(tmp_path / "whole"), member).writes == 4
 
 
@@ -264,7 +264,9 @@ def test_a_log_of_a_member_that_the_cluster_never_had_is_refused(tmp_path: Path)
     _, backup = backed_up(tmp_path)
     (tmp_path / "other").mkdir()
     other, _ = backed_up(tmp_path / "other", SmallMember(first_id=9))
-    assert "is not in the cluster of the backup" in refusal(backup, other.directory(tmp_path / "data", first=PURGED))
+    assert "is not a member of the backed-up cluster" in refusal(
+        backup, other.directory(tmp_path / "data", first=PURGED)
+    )
 
 
 def test_a_backup_that_was_compacted_at_its_own_revision_is_rolled_forward(tmp_path: Path) -> None:
@@ -367,7 +369,7 @@ def test_another_record_in_the_damaged_database_refutes_the_overlap(tmp_path: Pa
     backup, directory = twins(tmp_path, value)
     with (directory / "member/snap/db").open("r+b") as file:
         file.write(bytes(zeroed))
-    assert refusal(backup, directory).endswith("the member's database has another record at revision 2")
+    assert refusal(backup, directory).endswith("the member's database has a different record at revision 2")
 
 
 @pytest.mark.parametrize(
@@ -397,7 +399,7 @@ def test_another_record_in_the_archive_refutes_an_adopted_tail(tmp_path: Path) -
     member, backup = backed_up(tmp_path, SmallMember(members=3))
     archive = [record._replace(item=record.item._replace(value=b"other")) for record in member.state.records()][-1:]
     directory = member.directory(tmp_path / "data", commit=len(member.entries) - 1)
-    assert "the archive has another record at revision 21" in refusal(
+    assert "the archive has a different record at revision 21" in refusal(
         backup, directory, archive=archive, adopt_log=True
     )
 

@@ -68,7 +68,7 @@ def test_the_permitted_keys_are_read_and_the_others_are_named_as_missing() -> No
     assert opened.get(b"/other/secret") is None
     assert list(opened.history(b"/other/secret")) == []
     (finding,) = opened.findings
-    assert finding.sentence == "user app: may read only the keys below /payments/, the key /shop/a"
+    assert finding.sentence == "user app: may read only the keys with the prefix /payments/, the key /shop/a"
 
 
 def test_a_command_that_needs_every_key_still_fails() -> None:

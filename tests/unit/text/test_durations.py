@@ -25,7 +25,7 @@ def test_every_spelling_means_the_same_length(canonical: str, spellings: tuple[s
     "text", ["", "m", "0m", "-1d", "1x", "7 Tage", "PT15M", "30 days", "monthly", "999999h", "1h 30", "1.5mo"]
 )
 def test_an_invalid_duration_is_refused_with_the_right_spelling(text: str) -> None:
-    with pytest.raises(ValueError, match="write it as 15m"):
+    with pytest.raises(ValueError, match="use a duration such as 15m"):
         read_length(text)
 
 
@@ -35,5 +35,5 @@ def test_a_capital_m_is_refused_because_it_can_be_minutes_or_months() -> None:
 
 
 def test_a_number_alone_has_no_unit() -> None:
-    with pytest.raises(ValueError, match="has no unit"):
+    with pytest.raises(ValueError, match="is missing a unit"):
         read_length("7")

@@ -29,10 +29,10 @@ def test_a_size_is_read_and_written_as_kubernetes_does(text: str, size: int, qua
     ("text", "why"),
     [
         ("500m", "write 500Mi"),
-        ("big", "is not a size"),
+        ("big", "is not a valid size"),
         ("1.0001", "is not"),
-        ("-1", "is not a size"),
-        ("1iB", "not a size"),
+        ("-1", "is not a valid size"),
+        ("1iB", "not a valid size"),
     ],
 )
 def test_an_invalid_size_is_refused(text: str, why: str) -> None:

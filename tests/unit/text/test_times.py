@@ -98,13 +98,13 @@ def test_a_moment_is_read_as_people_say_it(text: str, time: str) -> None:
 
 
 def test_the_weekday_of_today_is_refused_because_it_can_be_a_week_ago() -> None:
-    with pytest.raises(ValueError, match="write `today` or `last thursday`"):
+    with pytest.raises(ValueError, match="use `today` or `last thursday`"):
         read_relative("thursday", MOMENT)
 
 
 @pytest.mark.parametrize("text", ["6 pm", "17:01", "before 17:01", "16:30-01:00"])
 def test_a_time_that_has_not_come_yet_today_is_not_taken_for_yesterday(text: str) -> None:
-    with pytest.raises(NotYetToday, match=f"write `yesterday {text.removeprefix('before ')}`"):
+    with pytest.raises(NotYetToday, match=f"use `yesterday {text.removeprefix('before ')}`"):
         read_relative(text, MOMENT)
 
 

@@ -179,8 +179,10 @@ def test_a_choice_counts_values_and_not_the_revisions_at_which_they_were_written
         "1 only here",
     ]
     one, other = replace(one, values=array("Q", [1, 2])), replace(other, values=array("Q", [1, 3, 4]))
-    assert describe(one, (one, other)).endswith("; 1 only here, or with another value")
-    assert describe(replace(one, values=array("Q", [1])), (other,)).endswith("keys; the other choices have them all")
+    assert describe(one, (one, other)).endswith("; the other sources are missing 1 of them or have different values")
+    assert describe(replace(one, values=array("Q", [1])), (other,)).endswith(
+        "keys; all of them are also in the other sources"
+    )
 
 
 @pytest.mark.parametrize("reads_sources", [False, True])

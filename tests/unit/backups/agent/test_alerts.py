@@ -73,9 +73,9 @@ def test_an_invalid_alert_receiver_is_refused(text: str) -> None:
 )
 def test_an_address_that_expects_good_news_is_refused(text: str) -> None:
     """A service such as Uptime Kuma takes every request as a sign of success."""
-    with pytest.raises(ValueError, match="after each good backup"):
+    with pytest.raises(ValueError, match="after each successful backup"):
         read_receiver(text)
-    assert "as long as `backstay status` ends with 0" in meant_receiver(text)
+    assert "whenever `backstay status` exits with status 0" in meant_receiver(text)
 
 
 @pytest.mark.parametrize(
@@ -83,10 +83,10 @@ def test_an_address_that_expects_good_news_is_refused(text: str) -> None:
     [
         ("smtp://u:p@mail:587", "?smtp="),
         ("ops@example.org?smtp=smtp://mail:587", "?smtp="),
-        ("slack://T0/B1/X", "the https:// address"),
-        ("hooks.slack.com/services/T0/B1", "https:// before"),
-        ("curl https://hooks.example.org", "the whole path"),
-        ("~/bin/page", "the whole path"),
+        ("slack://T0/B1/X", "the https:// webhook URL"),
+        ("hooks.slack.com/services/T0/B1", "prefix the address with https://"),
+        ("curl https://hooks.example.org", "the absolute path"),
+        ("~/bin/page", "the absolute path"),
         ("${SLACK_URL}", "BACKSTAY_ALERT"),
         ("Ops <ops@example.org>", '"ops@example.org"'),
     ],

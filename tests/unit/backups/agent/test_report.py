@@ -106,7 +106,7 @@ def test_an_event_in_two_repositories_is_listed_once() -> None:
     ]
     report = report_of([*nights(ALL), *incidents])
     assert events(report) == [("failed-drill", 1, 1), ("break", 3, 3), ("recovery", 4, 4), ("trouble", 5, 7)]
-    assert incidents_text(report) == "1 loss of data, 1 recovery, 1 failed drill, 1 other trouble"
+    assert incidents_text(report) == "1 data loss incident, 1 recovery, 1 failed drill, 1 other problem"
     assert outcomes(report) == ["kept", "missed", "kept", "missed"]
 
 

@@ -84,7 +84,7 @@ def test_a_breach_is_reported_as_one() -> None:
     old = replace(GOOD, newest=NOW - 16 * MINUTE)
     found = status_of(near=old, far=old, files=old)
     assert (codes(found), found.exit_status) == (["rpo-breached"], ExitStatus.NOT_RESTORABLE)
-    assert "the writes of 16 min would be lost; the limit is 15 min" in found.findings[0].evidence
+    assert "16 min of writes are at risk; the RPO is 15 min" in found.findings[0].evidence
     assert status_of(near=old, far=old).exit_status is ExitStatus.WARNINGS  # one copy is fresh
 
 

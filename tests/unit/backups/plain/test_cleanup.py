@@ -96,7 +96,7 @@ def test_backups_whose_bytes_are_not_those_of_the_record_let_nothing_go() -> Non
     _add(store, 40)
     cleanup = clean(Destination(store), NOW, RETENTION)
     assert cleanup.removed == ()
-    assert list(cleanup.flaws.values()) == ["its SHA-256 differs from that in its .json"]
+    assert list(cleanup.flaws.values()) == ["its SHA-256 checksum does not match its .json metadata file"]
 
 
 def test_an_old_record_without_its_backup_is_swept_and_a_young_one_is_not() -> None:

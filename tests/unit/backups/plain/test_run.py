@@ -169,7 +169,7 @@ class _Unreadable(MemoryStore):
 def test_a_backup_that_was_sent_whole_stays_when_the_storage_fails_afterwards(tmp_path: Path) -> None:
     store = _Unreadable()
     (arrival,) = _run(tmp_path, Destination(store)).arrivals
-    assert arrival.failure is not None and "sent and exists" in str(arrival.failure)
+    assert arrival.failure is not None and "uploaded and exists" in str(arrival.failure)
     assert [held.file.good for held in examine(Destination(store)).backups] == [True]
 
 

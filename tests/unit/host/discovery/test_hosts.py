@@ -290,7 +290,7 @@ def test_k3s_with_its_default_database_has_no_etcd(host: Host) -> None:
     assert found.chosen is None
     assert found.server is not None
     assert (found.server.datastore, found.server.database) == ("SQLite", host.root / K3S / "db/state.db")
-    assert found.reasons == ("k3s keeps its objects in SQLite, so there is no etcd on this host",)
+    assert found.reasons == ("k3s stores its objects in SQLite, so there is no etcd on this host",)
 
 
 @pytest.mark.parametrize(
@@ -299,7 +299,7 @@ def test_k3s_with_its_default_database_has_no_etcd(host: Host) -> None:
         ({"etc/rancher/k3s/config.yaml": "datastore-endpoint: mysql://u:p@tcp(db:3306)/k3s\n"}, "MySQL"),
         ({"etc/systemd/system/k3s.service": "[Service]\nEnvironmentFile=-/etc/k3s.env\nExecStart=/usr/local/bin/k3s server\n",
           "etc/k3s.env": "K3S_DATASTORE_ENDPOINT='postgres://u@db/k3s'\n"}, "PostgreSQL"),
-        ({"etc/rancher/k3s/config.yaml.d/1.yaml": "disable-etcd: true\n"}, "the etcd of other servers"),
+        ({"etc/rancher/k3s/config.yaml.d/1.yaml": "disable-etcd: true\n"}, "etcd on other servers"),
     ],
 )  # fmt: skip
 def test_k3s_with_its_objects_elsewhere_has_no_etcd(host: Host, files: dict[str, str], datastore: str) -> None:

@@ -28,7 +28,7 @@ def test_an_empty_host_has_nothing_and_says_where_it_was_looked(host: Host) -> N
     found = host.find()
     assert (found.found, found.chosen, found.findings) == ((), None, ())
     assert "/etc/kubernetes/manifests/etcd.yaml" in found.looked_at
-    assert found.reasons == ("no etcd was found in the usual places of this host",)
+    assert found.reasons == ("etcd was not found in any of the standard locations on this host",)
 
 
 def test_a_kubeadm_manifest_tells_everything(host: Host) -> None:
@@ -247,7 +247,7 @@ def test_the_kind_selects_one_of_two_installations_and_both_are_reported(host: H
     found = host.find()
     assert [each.kind for each in found.found] == [InstallationKind.STATIC_POD, InstallationKind.SYSTEMD]
     assert found.chosen is found.found[0]
-    assert any("also found and not used: systemd unit" in reason for reason in found.reasons)
+    assert any("also found systemd unit" in reason for reason in found.reasons)
 
 
 def with_second_etcd(host: Host, listens: str, advertises: str) -> Discovery:

@@ -61,5 +61,5 @@ def test_words_are_split_like_those_of_a_command(text: str, meant: list[str]) ->
 
 
 def test_an_open_quote_is_an_error() -> None:
-    with pytest.raises(ValueError, match="a quotation mark that is not closed"):
+    with pytest.raises(ValueError, match="an unclosed quote"):
         words("etcd 'x")

@@ -150,7 +150,7 @@ def test_an_option_that_acts_on_unseen_objects_keeps_its_selection(option: dict[
 
 def test_an_object_whose_deletion_hangs_stays_in_the_selection() -> None:
     held = step("held", Action.LEAVE)
-    held.problem = "the old one is still being deleted"
+    held.problem = "the old object is still being deleted"
     assert "namespaces/shop" in widened(request(), Plan([held]), OUTSIDE, []).words
     assert not covers(Plan([step("other", Action.CREATE)]), Plan([held]))
 

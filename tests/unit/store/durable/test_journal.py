@@ -125,7 +125,7 @@ def test_a_callback_that_raises_stops_the_journal(tmp_path: Path) -> None:
 
     store = open_store(tmp_path / "data")
     store.journal.submit([b""], fail)
-    with pytest.raises(BackstayError, match="can no longer write to its write-ahead log"):
+    with pytest.raises(BackstayError, match="can no longer write to its WAL"):
         while True:
             store.journal.append([b""])
     store.close()

@@ -125,7 +125,7 @@ def test_a_lost_database_is_rebuilt_from_a_whole_log(tmp_path: Path) -> None:
     again.close()
 
 
-@pytest.mark.parametrize("why", ["the directory contains no .wal files", "the directory does not exist"])
+@pytest.mark.parametrize("why", ["the directory does not contain any .wal files", "the directory does not exist"])
 def test_a_missing_log_is_reported_as_missing(why: str, tmp_path: Path) -> None:
     open_store(tmp_path / "data").close()
     log = tmp_path / "data/member/wal"

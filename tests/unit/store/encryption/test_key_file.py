@@ -35,7 +35,7 @@ def test_plain_as_the_first_line_turns_sealing_off_and_old_values_stay_readable(
     ("line", "why"),
     [
         ("c2VjcmV0IHNlY3JldA==", "13 bytes instead of 32"),
-        ("secret!secret", "not a key in base64"),
+        ("secret!secret", "not a base64-encoded key"),
         (base64.b64encode(ONE).decode(), "listed twice"),
     ],
 )
