@@ -31,8 +31,8 @@ ahead = {} - time.time()
 SystemClock.now = lambda _: datetime.datetime.fromtimestamp(time.time() + ahead, datetime.UTC)
 s3.SystemClock = lambda: types.SimpleNamespace(now=lambda: datetime.datetime.now(datetime.UTC))
 """
-_FAILS, _WORKS = "Backups of etcd fail", "Backups of etcd work again"
-_BREAK, _BREAK_ENDS = "The cluster etcd has lost data", "No backup of etcd waits for your decision any more"
+_FAILS, _WORKS = "Backups of etcd are failing", "Backups of etcd are succeeding again"
+_BREAK, _BREAK_ENDS = "Data loss detected in cluster etcd", "The data loss alert for etcd is resolved"
 
 
 @dataclass(frozen=True)
@@ -124,7 +124,7 @@ class Life:
         host.must(*host.init_words(), *self.setup.options)
         acknowledge_keys(host.root / "backstay.toml")
         host.must("deploy", "systemd", "--start")
-        assert self._news() == ["A test of the alerts about etcd"]
+        assert self._news() == ["Test alert for etcd"]
         assert self.history.drills == len(PLACES)
 
     def install_release(self, host: Installation, release: str, days: int) -> None:
@@ -154,7 +154,7 @@ class Life:
         status, (said,) = host.type("status")
         remedies = {found["code"]: found["remedy"] for found in said["findings"] if found["severity"] == "warning"}
         assert (status, remedies.keys()) == (3, {"deletion-overdue", "rto-unmeasured"})
-        assert all("`maintain = true` below [clusters.etcd]" in remedy for remedy in remedies.values())
+        assert all("`maintain = true` under [clusters.etcd]" in remedy for remedy in remedies.values())
         with (host.root / "backstay.toml").open("a") as file:
             file.write("maintain = true\n")
         self._good_day(host, [])
@@ -179,7 +179,7 @@ class Life:
         host.live_until(self._noon + timedelta(minutes=30))
         assert len(self.history.backups["near"]) == before + 1, "the missed runs are made up once"
         self.settled_on = self.day + 2
-        self._good_day(host, ["Backups of etcd were missed, and work again"])
+        self._good_day(host, ["Backups of etcd have resumed after missed runs"])
 
     def storage_is_down(self, host: Installation) -> None:
         with self._bad_days(host, 3, "copy-unreachable"):
@@ -228,10 +228,10 @@ class Life:
         for minutes in (5, 16, 30):
             host.jump_to(self._noon + timedelta(minutes=minutes))
             host.start("backstay-etcd.service")
-        assert self._news() == ["The archive of etcd has stopped"]
+        assert self._news() == ["Continuous archiving for etcd has stalled"]
         assert host.type("status")[0] == 3
         host.has_archive_stopped = False
-        self._good_day(host, ["The archive of etcd works again"])
+        self._good_day(host, ["Continuous archiving for etcd has resumed"])
 
     # --- what must be true ---
 
@@ -247,11 +247,13 @@ class Life:
             status, (said,) = host.type("status")
             assert status != 0
             assert finding in [found["code"] for found in said["findings"]], said["findings"]
-        reminders = sum("Still on" in alert["text"] and _FAILS in alert["text"] for alert in self.history.alerts)
+        reminders = sum(
+            "Still unresolved on" in alert["text"] and _FAILS in alert["text"] for alert in self.history.alerts
+        )
         assert days - 1 <= reminders <= days
         news = self._news()
-        self._has_stalled = "The archive of etcd has stopped" in news
-        assert [subject for subject in news if "archive" not in subject] == [_FAILS], f"day {self.day}"
+        self._has_stalled = "Continuous archiving for etcd has stalled" in news
+        assert [subject for subject in news if "archiv" not in subject] == [_FAILS], f"day {self.day}"
         host.has_archive_stopped, self.settled_on = False, self.day + 2
 
     _has_stalled = False
@@ -262,7 +264,7 @@ class Life:
         host.live_until(self._noon)
         status, (said,) = host.type("status")
         assert status == 0, f"day {self.day}: {said['findings']}"
-        assert self._news() == [*news, *(["The archive of etcd works again"] if self._has_stalled else [])], (
+        assert self._news() == [*news, *(["Continuous archiving for etcd has resumed"] if self._has_stalled else [])], (
             f"day {self.day}"
         )
         self._has_stalled = False
@@ -328,7 +330,7 @@ class Life:
 
     def _news(self) -> list[str]:
         """The subjects of the alerts since the last call, without reminders."""
-        texts = [alert["text"] for alert in self.history.alerts if "Still on" not in alert["text"]]
+        texts = [alert["text"] for alert in self.history.alerts if "Still unresolved on" not in alert["text"]]
         self.history.alerts.clear()
         return [text.partition("\n")[0] for text in texts]
 

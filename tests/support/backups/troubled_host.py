@@ -249,9 +249,12 @@ def mistake_in_the_configuration(host: Host) -> Iterator[str]:
 
 
 Fault = Callable[[Host], AbstractContextManager[str]]
-BACKUPS = ("Backups of etcd fail", "Backups of etcd work again")
-CHECKS = ("Backups of etcd fail their checks", "Backups of etcd pass their checks again")
-PROMISES = ("Backups of etcd are made, but not as backstay.toml promises", "Backups of etcd are as promised again")
+BACKUPS = ("Backups of etcd are failing", "Backups of etcd are succeeding again")
+CHECKS = ("Backup verification failed for etcd", "Backup verification for etcd is passing again")
+PROMISES = (
+    "Backups of etcd do not meet the requirements in backstay.toml",
+    "Backups of etcd meet the configured requirements again",
+)
 SUBJECTS: dict[Fault, tuple[str, str]] = {
     expired_vault_token: PROMISES,
     killed_runs: BACKUPS,
@@ -261,6 +264,6 @@ SUBJECTS: dict[Fault, tuple[str, str]] = {
     refused_upload: BACKUPS,
     lifecycle_rule: PROMISES,
     failing_drill: CHECKS,
-    stopped_archive: ("The archive of etcd has stopped", "The archive of etcd works again"),
+    stopped_archive: ("Continuous archiving for etcd has stalled", "Continuous archiving for etcd has resumed"),
     mistake_in_the_configuration: BACKUPS,
 }

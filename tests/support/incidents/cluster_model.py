@@ -418,7 +418,7 @@ def _own_source(world: World, host: Host) -> Source:
         is_accepted=has_backups and host.history[-1:] == (DELETION,),
     )
     if host.condition is Condition.UNREADABLE and world.backup is Backup.LOCKED:
-        return Source(host=host.name, name="a backup with the log", problem=_NEEDS_KEY, log=source.log, is_locked=True)
+        return Source(host=host.name, name="a backup plus the WAL", problem=_NEEDS_KEY, log=source.log, is_locked=True)
     if host.condition is Condition.SALVAGED:
         estimated = fingerprint(tuple(sorted(host.keys, reverse=True)))
         return replace(source, state=KnownState(fingerprint=estimated, is_partial=True), is_complete=False)

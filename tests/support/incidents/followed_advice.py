@@ -33,7 +33,7 @@ _READS = re.compile(
 _ABOUT_ALL_DATA = re.compile(
     r"\b(each|every|all|other) (host|member)s?\b[^.;]*\b(move|remove|delete|wipe)\b[^.;]*\bdata"
 )
-_ALL_CLEAR = re.compile(r"Nothing is (wrong|broken)")
+_ALL_CLEAR = re.compile(r"No (problems|errors) found")
 _VALUE = re.compile(rb"acknowledged-\d{3}")
 _CHANGED_BY_ETCD = re.compile(r"^(run|var/log|var/lib/backstay|etcd\.log)|-json\.log$|/(snap|wal|log|\.touch)(/|$)")
 

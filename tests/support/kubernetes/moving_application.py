@@ -23,14 +23,14 @@ class Screen(NamedTuple):
     status: int
     text: str
 
-    def command(self, after: str = r"in the way with\s+`") -> list[str]:
+    def command(self, after: str = r"blocking objects with\s+`") -> list[str]:
         """The words of the command that follows the pattern `after`; empty if there is none."""
         found = re.search(rf"{after}\s*\S*backstay ([^`\n]+)", self.text)
         return shlex.split(found[1]) if found else []
 
     @property
     def way_back(self) -> list[str]:
-        return self.command("(?:what was replaced or deleted|To put them back):")
+        return self.command("(?:To undo the replacements and deletions|To undo the replacements):")
 
 
 class Application:

@@ -10,29 +10,30 @@ ALL_GOOD = "[all good]"
 """What a page of the console has in place of its green colours."""
 _ALL_CLEAR = {
     Speaker.STATUS: re.compile(r"\A(OK\b|All \d+ clusters are OK)"),
-    Speaker.DOCTOR: re.compile(r"Nothing is wrong"),
+    Speaker.DOCTOR: re.compile(r"No problems found"),
     Speaker.CONSOLE: re.compile(re.escape(ALL_GOOD)),
-    Speaker.END_OF_ALERT: re.compile(r"Backups of \S+ (were missed, and )?work again"),
+    Speaker.END_OF_ALERT: re.compile(r"Backups of \S+ (have resumed after missed runs|are succeeding again)"),
 }
 _ETCD_IS_WELL = re.compile(
-    r"Nothing is broken|etcd serves now|etcd: +no problem|The trouble with the cluster \S+ is over|are saved again|"
+    r"No errors found|etcd is accepting requests|etcd is currently up|etcd: +no problem|"
+    r"The etcd problem in cluster \S+ is resolved|are being archived again|"
     r"The only member is healthy|(?<!No )etcd answers"
 )
 _BACKUPS_ARE_WELL = re.compile(r"The backups are OK")
-_SILENT_MEMBER = re.compile(
-    r"(?:does not answer|timed out)[^.(]*\(member (cp\d+)\b|\b(cp\d+) (?:has not run since|does not serve)"
-)
-_OTHER_CLUSTER = ": an etcd of another cluster answers there"
-_NO_MEMBER = re.compile(r"[Nn]o member of etcd serv")
-_FULL_DISK = re.compile(r"The disk with etcd's data is full")
-_LOSS = re.compile(r"etcd was emptied or restored|has lost data")
-_END_OF_LOSS = re.compile(r"No backup of \S+ waits for your decision")
+_SILENT_MEMBER = re.compile(r"(?:does not answer|timed out)[^.(]*\(member (cp\d+)\b|\b(cp\d+) is not serving")
+_OTHER_CLUSTER = ": an etcd from a different cluster"
+_NO_MEMBER = re.compile(r"All etcd members are unavailable|found no healthy etcd member")
+_FULL_DISK = re.compile(r"The etcd data disk is full")
+_LOSS = re.compile(r"etcd was wiped or restored|has lost data|Data loss detected")
+_END_OF_LOSS = re.compile(r"The data loss alert for \S+ is resolved")
 _DELETED = re.compile(r"(?:DELETED|Deleted): namespace (\S+?)(?: \([^)]*\))?, (?:today|on \d+ \w+) at (\d\d:\d\d)")
 _TIME = r"(?:\d+ [A-Z][a-z]{2} (?:\d{4} )?)?(\d\d:\d\d)(?::\d\d)?"
-_SAVED_BEFORE_LOSS = re.compile(rf"The last state before that, of {_TIME}|The backup of {_TIME}(?: UTC)? has the data")
+_SAVED_BEFORE_LOSS = re.compile(
+    rf"The last restore point before the data loss is from {_TIME}|The backup from {_TIME}(?: UTC)? contains the data"
+)
 _AGE = r"(\d+) (s|min|h|days?)"
 _LAST_BACKUP = re.compile(rf"the last backup is {_AGE} old", re.IGNORECASE)
-_CHANGES = re.compile(rf"Changes are saved up to {_AGE} ago")
+_CHANGES = re.compile(rf"Changes were last archived {_AGE} ago")
 _UNITS = {"s": "seconds", "min": "minutes", "h": "hours", "day": "days", "days": "days"}
 _HOST = re.compile(r"\bcp\d+\b")
 _SLACK = timedelta(minutes=1)
@@ -77,7 +78,7 @@ def _members(said: Statement, truth: Truth) -> Iterator[str]:
             continue  # a member that serves does not answer that host either
         if found[1] in truth.apart and said.words.startswith(_OTHER_CLUSTER, found.end()):
             continue
-        if (name := found[1] or found[2]) in truth.serving and "has not run" not in found[0]:
+        if (name := found[1] or found[2]) in truth.serving:
             yield f"`{found[0]}`, but {name} serves"
     if said.host in truth.serving and (found := _NO_MEMBER.search(said.words)):
         yield f"`{found[0]}`, but {said.host} serves"
