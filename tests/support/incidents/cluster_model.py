@@ -32,7 +32,7 @@ from backstay.verdict.writes import is_tail_overruled
 History = tuple[str, ...]
 
 DELETION = "deletion"
-_NEEDS_KEY = "it needs a key"
+_NEEDS_KEY = "a private key is required"
 OLD: History = ("a", "b")
 FULL: History = (*OLD, "c", "d")
 _DEFAULT_ID, _CLUSTER, _DEFAULT_CLUSTER, _STRANGER_ID = 99, 7, 8, 77

@@ -7,7 +7,7 @@ from tests.support.commands.typed_commands import without_note
 from tests.support.incidents.followed_advice import changes_something
 
 _LABELLED = re.compile(
-    r"^ *(?:NEXT|Next|To restore(?: it)?|If intended|See what|See the keys): +(.*(?:\n {4,}\S.*)*)", re.MULTILINE
+    r"^ *(?:NEXT|Next|To restore(?: it)?|If intended|To inspect|To list keys): +(.*(?:\n {4,}\S.*)*)", re.MULTILINE
 )
 _COMMAND = re.compile(r"(?:^|`)((?:sudo )?backstay [a-z][^`&]*)")
 _AFTER_OTHER_WORK = re.compile(r"\b(then|if|again|once)\b", re.IGNORECASE)

@@ -15,12 +15,14 @@ _ALL_CLEAR = {
     Speaker.END_OF_ALERT: re.compile(r"Backups of \S+ (have resumed after missed runs|are succeeding again)"),
 }
 _ETCD_IS_WELL = re.compile(
-    r"No errors found|etcd is accepting requests|etcd is currently up|etcd: +no problem|"
+    r"No errors found|etcd is accepting requests|etcd is currently up|etcd: +healthy|"
     r"The etcd problem in cluster \S+ is resolved|are being archived again|"
-    r"The only member is healthy|(?<!No )etcd answers"
+    r"The only member is healthy|(?<!No )etcd responds"
 )
 _BACKUPS_ARE_WELL = re.compile(r"The backups are OK")
-_SILENT_MEMBER = re.compile(r"(?:does not answer|timed out)[^.(]*\(member (cp\d+)\b|\b(cp\d+) is not serving")
+_SILENT_MEMBER = re.compile(
+    r"(?:does not answer|is not responding|timed out)[^.(]*\(member (cp\d+)\b|\b(cp\d+) is not serving"
+)
 _OTHER_CLUSTER = ": an etcd from a different cluster"
 _NO_MEMBER = re.compile(r"All etcd members are unavailable|found no healthy etcd member")
 _FULL_DISK = re.compile(r"The etcd data disk is full")
@@ -57,7 +59,7 @@ def _all_clears(said: Statement, truth: Truth) -> Iterator[str]:
     if (
         broken
         and (found := _ETCD_IS_WELL.search(said.text))
-        and not (found[0] == "etcd answers" and "etcd" not in broken)
+        and not (found[0] == "etcd responds" and "etcd" not in broken)
     ):
         yield f"`{found[0]}`, but {broken[0]} does not work"
     if truth.backups_work is False:

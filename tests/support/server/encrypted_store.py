@@ -16,7 +16,7 @@ from backstay.store.encryption.key_file import new_key_file
 from backstay.testing import Etcd
 
 MARKER = b"marmalade"
-CHANGED = "you may remove older keys from the file"
+CHANGED = "You can remove the old keys from the key file"
 SECONDS = 60.0
 
 
