@@ -234,7 +234,7 @@ def test_02_the_heading_tells_of_a_damaged_a_missing_and_a_late_backup(page: Pag
         for name, said in (
             ("good", "is verified"),
             ("damaged", "is corrupt"),
-            ("missing", "is no backup"),
+            ("missing", "No backups exist"),
             ("late", "for 50 h"),
         ):
             page.go(f"{console.base}/{name}")

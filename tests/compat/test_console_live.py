@@ -34,7 +34,7 @@ def test_members_and_leases_are_shown(newest_peer: Peer, tmp_path: Path) -> None
             sources.connect(SilentReporter()) as client,
         ):
             client.kv.put(b"/worker", b"1", lease=client.lease.grant(600).lease_id)
-            assert "Its TTL is 600 s" in follow(console, "/live/key?k=/worker")
+            assert "The lease has a TTL of 600 s" in follow(console, "/live/key?k=/worker")
             assert "The only member is healthy" in follow(console, "/live/members")
             client.maintenance.activate_alarm(client.maintenance.status().header.member_id, AlarmType.NOSPACE)
             assert "leader ! alarm NOSPACE" in follow(console, "/live/members")
@@ -73,7 +73,7 @@ def test_a_backup_is_compared_with_the_running_etcd(newest_peer: Peer, tmp_path:
                 )
                 said = follow(console, target)
                 assert "2 objects were deleted" in said and "1 created" in said
-                assert "held ConfigMap, shop held by a.test/b: if the finalizer's controller runs" in said
+                assert "held ConfigMap, shop held by a.test/b: if the finalizer's controller is running" in said
                 assert "new ConfigMap shop" in follow(console, f"{target}&list=created")
                 counts = json.loads(console.get(f"{target}&as=json").body)["counts"]
                 assert (counts["deleted"], counts["created"]) == (2, 1)

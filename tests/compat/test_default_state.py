@@ -180,7 +180,7 @@ def test_an_unreachable_repository_is_reported(day: Story, away: str) -> None:
         return ("", errors.ExitStatus.STORAGE) if away == "near" else complete(reader)
 
     with day.without(away):
-        check(day, expected, [], f"{away} may have a newer state")
+        check(day, expected, [], f"{away} may have a newer restore point")
 
 
 def damage_last_batches(day: Story) -> None:

@@ -70,7 +70,7 @@ def test_three_hosts_save_once_and_tell_once_and_the_command_needs_no_key(
     planned = hosts.timer()["next_run"]
     cluster.delete("production")
     revision = cluster.client.maintenance.status().header.revision
-    assert "except an extra backup" in hosts.must("run", "--dry-run")
+    assert "except for an extra backup" in hosts.must("run", "--dry-run")
     assert {hosts.timer(host)["next_run"] for host in THREE * 2} == {planned}
     assert cluster.client.maintenance.status().header.revision == revision
     cluster.compact()
@@ -191,7 +191,7 @@ def test_an_empty_namespace_of_the_same_name_hides_nothing(hosts: TimerHosts, cl
     cluster.delete("production")
     cluster.create("production", 1)
     hosts.timer()
-    assert "It exists again, but lacks 4 objects" in hosts.must("status")
+    assert "It has been recreated, but is missing 4 objects" in hosts.must("status")
     cluster.delete("production")
     hosts.timer()
     cluster.compact()

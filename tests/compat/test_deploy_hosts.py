@@ -102,7 +102,7 @@ def test_on_a_terminal_a_host_can_warn_and_gets_the_credentials_that_were_saved_
     (tmp_path / "cp1/etc/backstay").mkdir(parents=True)
     (tmp_path / "cp1/etc/backstay/backstay.toml").write_text(further)
     VariablesFile(laptop.home, "etcd").extend({"BACKSTAY_SMTP_USER": "ops"}, SilentReporter())
-    assert "stays as it is" in laptop.on_a_terminal(*DEPLOY)
+    assert "was left unchanged because this host" in laptop.on_a_terminal(*DEPLOY)
     assert VariablesFile(tmp_path / "cp1", "etcd").read() == {"BACKSTAY_SMTP_USER": "ops"}
 
 

@@ -77,7 +77,7 @@ def test_neither_a_defect_of_the_watch_nor_its_unsent_alert_fails_the_run(host: 
     with mock.patch(GATHER, side_effect=ZeroDivisionError):
         assert alerts_of_run(host) == ""
     host.run("status")
-    assert "ETCD: etcd could not be examined" in host.out
+    assert "ETCD: the etcd health check could not be completed" in host.out
     host.environment["BACKSTAY_ALERT"] = "/bin/false"
     with with_little_room():
         alerts_of_run(host)

@@ -216,7 +216,7 @@ def test_a_host_without_the_key_names_the_right_one_and_leaves_nothing_in_its_wa
     story.set_up(3)
     work_and_delete(story, "")
     said = story.hosts.type("kube", "restore", "-n", "shop", "--yes", host="cp2")
-    assert said.status == 7 and "has made it" in " ".join(said.err.split())
+    assert said.status == 7 and "The backup was taken on" in " ".join(said.err.split())
     story.hosts.must("kube", "restore", "-n", "shop", "--yes")
     assert story.value("menu") == "today"
 
@@ -229,7 +229,7 @@ def test_a_host_without_the_key_names_the_right_one_and_leaves_nothing_in_its_wa
 )  # fmt: skip
 def test_nothing_found_names_what_was_read(story: Story, line: str) -> None:
     story.set_up()
-    assert re.search(r"read (from|only the backup of) \d+ \w+ \d\d:\d\d UTC", story.hosts.type(*line.split()).err)
+    assert re.search(r"searched (from|only the backup from) \d+ \w+ \d\d:\d\d UTC", story.hosts.type(*line.split()).err)
 
 
 def test_the_text_is_enough_for_a_search(story: Story) -> None:

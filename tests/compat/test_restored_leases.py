@@ -115,7 +115,7 @@ def test_every_key_ends_when_it_should_on_real_etcd(
 
 def test_the_plan_names_what_happens_to_leases(tmp_path: Path) -> None:
     for treatment, words in (
-        (LeaseTreatment.KEEP, "missing in the source"),
+        (LeaseTreatment.KEEP, "missing lease"),
         (LeaseTreatment.REFRESH, "4 leases refreshed"),
         (LeaseTreatment.DROP, "4 leases dropped"),
         (LeaseTreatment.DROP_KEYS, "are deleted at revision"),

@@ -440,7 +440,7 @@ def test_a_compaction_needs_no_option_if_one_repository_has_the_changes(day: Day
     day.tick()
     unmount(day, "far")
     said = day.hosts.type("ctl", "compaction", day.change(), "--endpoints", day.etcd.endpoint)
-    assert said.status == 0 and "could not be saved in far" in said.err
+    assert said.status == 0 and "could not be saved to far" in said.err
 
     day.tick()
     unmount(day)
@@ -521,4 +521,4 @@ def test_a_compaction_begins_no_backup_to_a_storage_that_has_not_answered(
     (day.hosts.root / "near").rename(day.hosts.root / "away")
     said = day.hosts.type("defragment", "--compact", "--allow-unsaved", "--endpoints", day.etcd.endpoint)
     assert (said.status, attempts) == (0, [])
-    assert "could not be saved in near" in said.err
+    assert "could not be saved to near" in said.err

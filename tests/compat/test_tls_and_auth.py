@@ -158,7 +158,7 @@ def refused_call(endpoint: str, credentials: Credentials) -> None:
 
 
 CASES: dict[str, tuple[list[str], ErrorKind, str, int]] = {
-    "no client certificate": (["--cacert", "{ca}"], errors.EndpointTls.kind, "seems to require a client certificate", 5),
+    "no client certificate": (["--cacert", "{ca}"], errors.EndpointTls.kind, "appears to require a client certificate", 5),
     "wrong CA": (
         ["--cacert", "{other_ca}", "--cert", "{client}", "--key", "{client_key}"],
         errors.EndpointTls.kind, "is not signed by the CA in", 5,
@@ -253,7 +253,7 @@ def test_root_may_save(guarded: EtcdProcess, tmp_path: Path, capsys: pytest.Capt
     [
         (["--user", "root:wrong"], errors.AuthenticationFailed.kind, "authentication failed"),
         (["--user", "nobody", "--password", "x"], errors.AuthenticationFailed.kind, "authentication failed"),
-        (["--user", "reader:read"], errors.PermissionDenied.kind, "role root"),
+        (["--user", "reader:read"], errors.PermissionDenied.kind, "root role"),
         ([], errors.AuthenticationFailed.kind, "specify --user and --password"),
         (["--auth-jwt-token", "nonsense"], errors.AuthenticationFailed.kind, "invalid auth token"),
     ],

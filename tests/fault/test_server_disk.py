@@ -76,7 +76,7 @@ def test_a_full_disk_ends_the_store_and_nothing_is_lost(newest_peer: Peer, small
     with BackstayServer(newest_peer, small_disk / "data", **settings) as server:
         acknowledged, codes = write_until_broken(server, value_size=100_000, limit=400)
         assert codes == set()
-        wait_for(lambda: "no data is lost" in server.log_tail())
+        wait_for(lambda: "no data was lost" in server.log_tail())
         more, codes = write_until_broken(server, value_size=100_000, prefix=b"more")
         assert codes <= UNANSWERED
         assert server.wait_ended() == ExitStatus.STORAGE

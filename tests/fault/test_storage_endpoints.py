@@ -160,7 +160,7 @@ def test_every_storage_fault_gives_a_clear_error_and_loses_nothing(
         proxy.behave(
             answer(403, BODY % (b"RequestTimeTooSkewed" if hand.place.startswith("s3") else b"AuthenticationFailed"))
         )
-        refused(7, "clock of this host")
+        refused(7, "this host's clock")
         proxy.behave(answer(503, BODY % (b"SlowDown" if hand.place.startswith("s3") else b"ServerBusy")))
         refused(8, "storage-busy")
         proxy.behave(answer(507, BODY % b"InsufficientStorage"))

@@ -118,4 +118,4 @@ def test_a_command_says_that_the_server_is_down(
     stopped: Host, line: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("backstay.resolve.repositories.RetryingStore", lambda store, *_: store)
-    assert_not_read(*stopped.type(line, tmp_path), "nothing listens|connection refused")
+    assert_not_read(*stopped.type(line, tmp_path), "refused the connection|connection refused")
