@@ -395,7 +395,7 @@ def test_a_lock_or_a_damaged_successor_in_one_copy_stops_the_deletion_in_all(sit
     )
     said = site.type(f"delete {first} --yes", 9)
     assert (
-        "is protected from deletion by object lock" in said
+        "is locked in the storage backend" in said
         and f"`backstay delete near {first} && backstay delete files etcd-" in said
     )
     assert "No backups are marked" in site.type("list --expired")
@@ -443,7 +443,7 @@ def test_a_short_id_names_a_backup_and_a_hold_names_the_copy_that_is_marked(site
     series, _, number = first.partition("-")
     site.type(f"delete far {site.copies(first)['far']} --yes")
     assert first in site.type(f"delete {series[:8]}-{number} --dry-run -o json")
-    assert "far was not updated with the hold" in site.type(f"hold add {first} --reason audit", 3)
+    assert "the hold was not added in far" in site.type(f"hold add {first} --reason audit", 3)
 
 
 def test_the_removal_of_a_reader_names_the_repositories_that_still_have_it(site: Site) -> None:

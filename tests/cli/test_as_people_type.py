@@ -177,7 +177,7 @@ SLIPS = [
     ("list|s3::", 2, "the bucket is missing"),
     ("restore|near|--identity|--to|r.db", 2, "--identity requires a value, but is followed by the option --to"),
     ("--endpoints|snapshot|save|r.db", 2, "`snapshot` was interpreted as the value of --endpoints"),
-    ("keys|live|--endpoints=[http://127.0.0.1:2379,http://127.0.0.1:22379]", 2, "write it as `http://127.0.0.1:2379`"),
+    ("keys|live|--endpoints=[http://127.0.0.1:2379,http://127.0.0.1:22379]", 2, "use `http://127.0.0.1:2379`"),
     ("snapshot|save|\u2013endpoints|http://127.0.0.1:1", 128, "type --endpoints"),
     ("restore|near|yesterday", 2, "write `--at yesterday`"),
     ("restore|near|/srv/r.db", 2, "write `--to /srv/r.db`"),

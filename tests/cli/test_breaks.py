@@ -42,7 +42,7 @@ def test_a_break_is_told_by_every_command_until_its_hold_is_removed(cli: Reposit
     assert hold["points"] == [good]
     for command in (["list"], ["keys"], ["restore", "--to", cli.directory / "newest.db"]):
         assert cli.run(*command, cli.place) == 0
-        assert "etcd was emptied or restored" in cli.err
+        assert "etcd was wiped or restored" in cli.err
     assert cli.run("status", cli.place) == 3
     assert cli.out.index("WARNING") < cli.out.index("Cluster:")
     cli.json("hold", "remove", cli.place, hold["id"], "--reason", "intended")

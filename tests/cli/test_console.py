@@ -93,7 +93,7 @@ def test_an_unusable_source_is_refused_before_the_console_listens(cli: Repositor
     assert "absent.db" in cli.err
     cli.found()
     assert cli.run("console", f"{cli.place}@latest") == 2
-    assert "a whole repository" in cli.err
+    assert "an entire repository" in cli.err
 
 
 def test_keys_lists_deleted_ones_too(cli: RepositoryCli) -> None:
@@ -118,7 +118,7 @@ def test_status_writes_the_backups_as_one_file(cli: RepositoryCli) -> None:
     target = cli.directory / "backups.html"
     assert cli.run("status", cli.place, "--html", target, "-i", cli.key) == 0, cli.err
     page = target.read_text()
-    assert "<h1>The newest backup is not verified yet</h1>" in page
+    assert "<h1>The latest backup has not been verified yet</h1>" in page
     assert "--paper: #eff1f0" in page
     assert not re.search("<script|<link|<a |href=", page)
     assert cli.run("status", cli.place, "--html", target, "-i", cli.key) != 0

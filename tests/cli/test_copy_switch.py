@@ -244,7 +244,7 @@ def test_other_hosts_are_named_with_the_command_that_finishes_the_move(copies: T
     said = switch(copies)
     assert "cp2 and standby, until you run the command below" in said.out
     assert ",cp2,standby --start" in said.out
-    assert "maintenance may use near too" in said.err
+    assert "maintenance may also be a maintenance host for near" in said.err
 
 
 @pytest.mark.extended
@@ -436,7 +436,7 @@ def test_a_read_only_source_does_not_prevent_the_switch(copies: TwoCopies, monke
 
     monkeypatch.setattr(repository_switch, "put_forwarding", denied)
     said = switch(copies)
-    assert (said.status, location(copies), "has no forwarding note" in said.err) == (0, "new", True)
+    assert (said.status, location(copies), "could not record the new location" in said.err) == (0, "new", True)
 
 
 @pytest.mark.extended

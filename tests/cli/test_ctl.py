@@ -42,7 +42,7 @@ def ctl(etcd: Etcd, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.Monk
 CHANGES: dict[str, tuple[tuple[str, ...], str]] = {
     "put": (("dry/a", "other"), "Would put 5 bytes at dry/a."),
     "del": (("dry/", "--prefix"), "Would delete 2 keys: dry/a, dry/b."),
-    "txn": ((), "Would compare 1 conditions, then run 1 or else 0 requests."),
+    "txn": ((), "Would evaluate 1 conditions, then run 1 requests on success or 0 on failure."),
     "compaction": (("2",), "Would compact the history before revision 2."),
     "lease grant": (("60",), "Would grant a lease with a TTL of 60 seconds."),
     "lease revoke": (("1f",), "Would revoke the lease 1f and delete its keys."),
@@ -139,11 +139,11 @@ def test_a_refused_connection_is_explained_at_once(ctl: Ctl) -> None:
     (port,) = free_ports(1)
     status, out, err = ctl("get", "key", ETCDCTL_ENDPOINTS=f"127.0.0.1:{port}")
     assert (status, out) == (1, "")
-    assert err.startswith(f"Error: no connection to http://127.0.0.1:{port}\n")
+    assert err.startswith(f"Error: cannot connect to http://127.0.0.1:{port}\n")
     assert "code: endpoint-unreachable" in err
     status, out, err = ctl("endpoint", "health", ETCDCTL_ENDPOINTS=f"127.0.0.1:{port}")
     assert status == 1
-    assert re.match(rf"127\.0\.0\.1:{port} is unhealthy: failed to commit proposal: no connection", err)
+    assert re.match(rf"127\.0\.0\.1:{port} is unhealthy: failed to commit proposal: cannot connect", err)
     assert err.endswith("Error: unhealthy cluster\n")
     status, _, err = ctl("endpoint", "status", ETCDCTL_ENDPOINTS=f"127.0.0.1:{port}")
     assert (status, err.partition(" (")[0]) == (1, f"Failed to get the status of endpoint 127.0.0.1:{port}")

@@ -25,7 +25,7 @@ def test_an_error_in_words(capsys: pytest.CaptureFixture[str]) -> None:
 
 def test_a_finding_in_words(capsys: pytest.CaptureFixture[str]) -> None:
     assert run(["explain", "revision-gap"], {}) == 0
-    assert "  severity:    error of a finding\n" in capsys.readouterr().out
+    assert "  severity:    error\n" in capsys.readouterr().out
 
 
 def test_all_codes(capsys: pytest.CaptureFixture[str]) -> None:

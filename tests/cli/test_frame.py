@@ -146,7 +146,7 @@ def test_text_of_a_usage_error(capsys: pytest.CaptureFixture[str]) -> None:
     assert capsys.readouterr().err == (
         "Error: Missing argument 'FILE'\n"
         "  where: backstay snapshot status\n"
-        "  next: type for example `backstay snapshot status FILE`, or see `backstay snapshot status --help`\n"
+        "  next: try, for example, `backstay snapshot status FILE`, or see `backstay snapshot status --help`\n"
         "  code: usage (backstay explain usage)\n"
     )
     line("snapshot", "status", "a.db", "-w")

@@ -197,7 +197,7 @@ def test_without_a_configuration_the_repository_is_missing(host: Host) -> None:
         assert host.run(*line.split()) == 2
         assert missing in host.err
     assert host.run("kube", "get", "pods", "web", "-n", "shop", "--password", "secret") != 0
-    assert "`backstay kube get live pods web -n=shop` reads the running etcd" in host.err
+    assert "`backstay kube get live pods web -n=shop` to read from the running etcd" in host.err
 
 
 def test_a_backup_by_hand_stores_the_configured_files_of_its_own_cluster(host: Host) -> None:
@@ -264,7 +264,7 @@ def test_each_command_that_is_printed_without_its_repository_finds_it() -> None:
 
 def test_a_result_names_the_copy_that_was_chosen_and_verify_names_the_others(host: Host) -> None:
     assert host.run("verify") == 0
-    assert "UTC in near: every byte" in host.out
+    assert "UTC in near: all data" in host.out
     assert "far was not checked. To verify it, run `backstay verify far`." in host.out
     assert host.json("verify", host.far)["not_read"] == ["near"]
     assert host.json("verify", "far")["not_read"] == []

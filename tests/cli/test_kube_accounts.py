@@ -59,7 +59,7 @@ def test_a_finished_job_is_named_with_the_command_that_restores_it(
     put_all(etcd, SHOP)
     assert restore(server, backup(tmp_path, ROOT, SHOP, DONE), "-n", "shop", *words, "-y") == status
     said = capsys.readouterr().out
-    assert "jobs.batch/done -n shop  it has finished" in said and "Nothing to restore" not in said
+    assert "jobs.batch/done -n shop  it has already finished" in said and "Nothing to restore" not in said
     assert follow(said, tmp_path) == 0 and server.find("job", "done", "shop")
 
 
@@ -272,7 +272,7 @@ def test_lost_names_a_deleted_job_that_had_finished(
     later = write_store(tmp_path / "later.db", [(b"/registry/namespaces/shop", json.dumps(SHOP).encode())])
     assert run(["kube", "lost", "--from", str(backup(tmp_path, SHOP, DONE)), "--to", str(later), *words], {}) == status
     said = capsys.readouterr().out
-    assert "shop/done" in said and "backstay kube restore" in said and "creates by itself" not in said
+    assert "shop/done" in said and "backstay kube restore" in said and "creates automatically" not in said
 
 
 @pytest.mark.parametrize("hangs_at", ["/api/v1/namespaces/kube-system", "/configmaps"])

@@ -110,7 +110,7 @@ def test_lost_ends_with_warnings_and_names_volumes(
     assert "- deployments.apps production/" in out
     assert "orchid-pv-csi  production/data-0  Retain  csi.example.com vol-1  the volume still exists" in out
     assert re.search(r"^- deployments.apps production/\S+  deleted at or before 20\d\d-\S+Z$", out, re.MULTILINE)
-    assert f"bring it back: backstay kube restore {before} --missing-in {after} -n production" in out
+    assert f"to restore: backstay kube restore {before} --missing-in {after} -n production" in out
     assert kube("lost", "--from", before, "--to", before, "-o", "json") == 0
     answer = json.loads(capsys.readouterr().out)
     assert answer["changes"] == []

@@ -230,6 +230,6 @@ def test_a_role_that_is_only_needed_gives_its_rules_to_no_aggregated_role(
     assert restore(server, source, "-n", "shop", "-y") == 0
     found = server.find("clusterrole", "own")
     assert (found and found["metadata"]["labels"]) == labels
-    assert ("clusterroles.rbac.authorization.k8s.io/own it is only needed" in said_by(capsys)) is (
-        "monitoring" not in (labels or {})
-    )
+    assert (
+        "clusterroles.rbac.authorization.k8s.io/own this role is restored only as a dependency" in said_by(capsys)
+    ) is ("monitoring" not in (labels or {}))

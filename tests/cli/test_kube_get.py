@@ -101,7 +101,10 @@ def test_an_object_is_found_by_a_key_as_people_remember_it(shell: Shell) -> None
 
 
 def test_the_namespace_is_default_and_an_empty_answer_says_where_there_is_more(shell: Shell) -> None:
-    assert "No resources found in default namespace; other namespaces have some: production" in shell.get("pods")
+    assert (
+        "No resources found in default namespace; matching resources exist in other namespaces: production"
+        in shell.get("pods")
+    )
     assert "it exists in namespace production; use -n production" in shell.get("deploy cart", status=1)
 
 

@@ -179,7 +179,7 @@ def test_a_deleted_namespace_comes_back_whole_and_a_second_run_takes_the_same_st
     history.start()
     whole = {"shop", "a", "b"} | (set() if kept_in in ("nothing", "backup") else {"new"})
     assert history.lost() == history.lost("-n", "shop") == whole
-    assert re.search(r"(just|stored state) before namespace shop was deleted", history.said)
+    assert re.search(r"(just|saved state) before namespace shop was deleted", history.said)
     assert ("may be missing" in history.said) is (kept_in in ("backup", "nothing"))
     assert history.lost("configmaps") == whole - {"shop"}
     assert history.restore("cm/b") == {"shop", "b"}

@@ -104,7 +104,7 @@ def test_a_harmless_edit_does_not_hide_the_bad_one_before_it(day: Day, source: s
     day.edit(v="bad", synced="yes")
     day.restore(f"{source} -n shop --overwrite cm/settings", errors.SourceUnclear.kind.exit_status)
     assert not day.server.writes
-    named, at = re.findall(r"\((?:SOURCE (\S+) )?(--at \S+)\): [^(]*with another data.synced, data.v", day.said)[0]
+    named, at = re.findall(r"\((?:SOURCE (\S+) )?(--at \S+)\): [^(]*which differs in data.synced, data.v", day.said)[0]
     day.restore(f"{named or source} {at} -n shop --overwrite cm/settings")
     assert day.has_todays_work
 
@@ -333,7 +333,7 @@ def test_a_claim_that_has_its_volume_is_not_said_to_lack_data(day: Day, is_named
     put_all(day.etcd, VOLUME, CLAIM)
     day.delete(TODAY)
     day.restore("near -n shop secret/made-today" + " pvc/data" * is_named)
-    assert "backup of your storage" not in day.said and ("still has its volume" in day.said) == is_named
+    assert "backup of your storage" not in day.said and ("still bound to its volume" in day.said) == is_named
 
 
 def test_the_commands_that_lost_prints_restore_a_node_too(day: Day, capsys: pytest.CaptureFixture[str]) -> None:
@@ -343,7 +343,7 @@ def test_the_commands_that_lost_prints_restore_a_node_too(day: Day, capsys: pyte
         client.delete("/registry/minions/worker")
     day.delete(TODAY)
     assert run(["kube", "lost", "--from", "near"], day.environment) == 3
-    for line in re.findall(r"bring it back: (.*)", capsys.readouterr().out):
+    for line in re.findall(r"to restore: (.*)", capsys.readouterr().out):
         day.run(f"{line} --wait 0s -y")
     assert day.server.find("node", "worker") and day.has_todays_work
 

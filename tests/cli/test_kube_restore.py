@@ -805,7 +805,7 @@ def test_no_operator_is_woken_while_a_secret_that_cannot_be_decoded_is_missing(
     assert restore(server, source, *words, "-y") == 3
     assert not any("/orders?" in path for _, path in server.writes)
     said = capsys.readouterr().err
-    assert "it may own Secret shop/order-password" in said and "--exclude secrets" in said
+    assert "this object may own Secret shop/order-password" in said and "--exclude secrets" in said
     assert restore(server, source, *words, "-y", "--exclude", "secrets") == 0
     assert server.find("orders", "first", "shop")
 

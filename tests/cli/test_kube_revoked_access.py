@@ -75,7 +75,7 @@ def test_the_command_that_kube_lost_prints_does_not_restore_revoked_access(
         day.run("backup near")
     day.delete(LEAVER, UNUSED, POD, SETTINGS)
     assert run(shlex.split(f"kube lost --from {source} -n shop"), day.environment) == 3
-    printed = capsys.readouterr().out.partition("bring it back: ")[2].splitlines()[0]
+    printed = capsys.readouterr().out.partition("to restore: ")[2].splitlines()[0]
     day.run(f"{printed} --wait 0s -y")
     assert existing(day, LEAVER, UNUSED, POD) == [POD], printed
 

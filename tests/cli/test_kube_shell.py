@@ -342,7 +342,7 @@ def test_a_startup_file_cannot_redirect_the_shell_and_the_prompt_shows_a_later_c
 @pytest.mark.parametrize(
     ("words", "cause"),
     [("-- no-such-program", "`no-such-program` was not found"), ("--write-kubeconfig {own}", "exists"),
-     ("--write-kubeconfig {own}.new -- true", "runs no command"), ("true -o json", "write `--` before it")],
+     ("--write-kubeconfig {own}.new -- true", "cannot be combined with a command"), ("true -o json", "put `--` before it")],
 )  # fmt: skip
 def test_bad_input_changes_nothing(db: Path, tmp_path: Path, words: str, cause: str) -> None:
     own = tmp_path / "config"

@@ -243,9 +243,7 @@ def test_changing_the_retention_is_never_reported_as_an_attack(host: Host) -> No
     assert "can be undeleted until 2022-06-10 02:00 UTC" in said
     assert len(host.run("retention", "sweep", "near", "--grace", 0)["points"]) == 5
     assert not host.nights(1)["findings"]
-    assert host.subjects() == [
-        f"Old backups of etcd are {how}" for how in ("not deleted as planned", "deleted as planned again")
-    ]
+    assert host.subjects() == ["Backup retention is failing for etcd", "Backup retention for etcd is working again"]
 
 
 @pytest.mark.extended

@@ -17,4 +17,4 @@ def test_kube_lost_names_the_endpoint_and_offers_no_restore(
     assert run(["kube", "lost", "--from", str(tmp_path / "backup.db")], etcd.environment) == 3
     printed = capsys.readouterr()
     assert f"{etcd.endpoint} appears to be a different cluster" in printed.err
-    assert "bring it back" not in printed.out
+    assert "to restore:" not in printed.out

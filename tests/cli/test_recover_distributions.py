@@ -271,7 +271,7 @@ def test_a_joining_server_gets_the_setting_that_prevents_a_bootstrap(tmp_path: P
         way = prepared(tmp_path, capsys, "--join", "https://10.0.0.1:2379")
         stop, move, start = (step["command"] for step in way["steps"])
         assert (stop, start) == ("sudo systemctl stop k3s", "sudo systemctl start k3s")
-        assert "only then, run `kubectl delete node control-2`" in way["notes"][0]
+        assert "In that case only, run `kubectl delete node control-2`" in way["notes"][0]
         assert "$(date +%s)" in move
         move = move.replace(" /var/", f" {tmp_path}/var/").replace("$(date +%s)", str(number))
         subprocess.run(["sh", "-c", move.removeprefix("sudo ")], check=True)

@@ -55,7 +55,7 @@ def test_a_vote_bootstraps_the_cluster_and_binds_the_voting_host(hosts: Hosts) -
     assert stand_by(hosts, "cp2").partition(" at=")[0] == vote.partition(" at=")[0]
     assert recover(second, "--look")["survivor"] == recover(second, "--look")["survivor"]
     elsewhere = refused(third, "--from", third.data, *lines(vote))
-    assert "cp2 waits until cp1 creates the new cluster" in elsewhere
+    assert "cp2 is waiting for cp1 to create the new cluster" in elsewhere
     waiting = [
         refused(second, "--from", second.data, "--gone", "cp3"),
         refused(second, "--stand-by", "--for", "cp3"),
@@ -125,5 +125,5 @@ def test_a_host_that_comes_back_during_the_recovery_stops_the_founder(
         monkeypatch.setitem(steps.ACTS, "prove", come_back)
         problem = refused(first, "--from", first.data, *lines(stand_by(hosts, "cp2", "--for", "cp1")))
     assert "etcd has since started on cp3" in problem
-    assert "there would be two clusters" in problem
+    assert "would result in two clusters" in problem
     assert not list(first.data.parent.glob("*.before-recover-*"))

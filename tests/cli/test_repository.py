@@ -279,7 +279,7 @@ def test_a_host_without_its_key_may_not_back_up(cli: RepositoryCli) -> None:
     path = small_history().file(cli.directory / "a.db")
     other = {"BACKSTAY_STATE_DIR": str(cli.directory / "other")}
     assert cli.run("backup", cli.place, "--from", path, **other) == 7
-    assert "no key to sign" in cli.err
+    assert "does not have a signing key" in cli.err
 
 
 def test_a_verification_is_a_dated_fact_and_the_longest_unverified_comes_first(cli: RepositoryCli) -> None:
@@ -335,7 +335,7 @@ def test_a_drill_takes_no_older_backup_for_the_newest_if_a_manifest_is_damaged(c
     assert cli.run(*drill) == 4
     assert "object-damaged" in cli.err
     assert cli.run(*drill, "--at", first["id"]) == 3
-    assert "was restored and verified, but no etcd was started" in " ".join(cli.out.split())
+    assert "was restored and verified, but etcd was not started" in " ".join(cli.out.split())
 
 
 def test_a_file_for_a_repository_and_a_repository_for_a_file_lead_to_the_right_command(cli: RepositoryCli) -> None:
@@ -402,7 +402,7 @@ def test_a_world_readable_identity_gets_a_warning(cli: RepositoryCli) -> None:
     assert "everybody" not in cli.err
     cli.key.chmod(0o644)
     assert cli.run("list", cli.place, "-i", cli.key) == 0
-    assert f"`{cli.key}`; to prevent that, give the file the mode 0600" in cli.err
+    assert f"`{cli.key}`; set the file permissions to 0600" in cli.err
 
 
 @pytest.mark.parametrize("said", ["flags", "configuration"])

@@ -144,7 +144,7 @@ def test_an_unchanged_set_is_stored_once_until_the_next_base(cli: RepositoryCli,
     ("options", "status", "why"),
     [
         (("--with-companions", "nomad"), 2, "kubeadm, k3s, rke2"),
-        (("--with-companions", "k3s"), 2, "installed with k3s"),
+        (("--with-companions", "k3s"), 2, "no k3s control-plane files"),
         (("--with-companions", "/etc/absent"), 2, "does not exist"),
         (("--companion-recipient", KEEPER.public), 2, "--with-companions"),
         (("--with-companions", "kubeadm", "--companion-recipient", "ssh-ed25519 AAAA"), 2, "age keys"),

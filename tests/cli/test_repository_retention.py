@@ -51,7 +51,7 @@ def test_a_length_of_time_keeps_all_backups_of_that_time(cli: RepositoryCli) -> 
 
 def test_a_length_of_time_is_named_as_the_policy(cli: RepositoryCli) -> None:
     cli.run("retention", "plan", cli.place, "--keep", "30d")
-    assert "policy all for 30d, and the last 3, from --keep" in cli.out
+    assert "policy all backups for 30d, and the last 3, from --keep" in cli.out
 
 
 def test_a_hold_is_a_reason(cli: RepositoryCli) -> None:

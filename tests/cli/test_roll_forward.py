@@ -74,7 +74,7 @@ def test_the_plan_says_what_the_log_adds_and_changes_nothing(
     assert restore(backup, *words) == 0
     printed = capsys.readouterr().out
     assert "from revision 11: 5 writes from the WAL, up to revision 16; the WAL was read to the end" in printed
-    assert f"with the WAL in {directory}" in printed and "/dev/fd" not in printed
+    assert f"plus the WAL in {directory}" in printed and "/dev/fd" not in printed
     assert sorted(tmp_path.rglob("*")) == before
 
 
@@ -100,9 +100,7 @@ def test_a_damaged_log_is_a_warning(
     segment.write_bytes(segment.read_bytes().replace(b"late-2", b"LATE-2"))
     assert restore(wreck[0], "--roll-forward", wreck[1], "--data-dir", tmp_path / "new") == 0
     printed = capsys.readouterr()
-    assert (
-        "2 writes from the WAL" in printed.out and "later writes may be missing: the WAL cannot be used" in printed.err
-    )
+    assert "2 writes from the WAL" in printed.out and "later writes may be missing: the WAL is unusable" in printed.err
 
 
 def test_without_a_proof_nothing_is_restored(

@@ -86,7 +86,7 @@ def test_only_good_files_of_one_cluster_give_status_0(cli: RepositoryCli, cron: 
 
 def test_a_reader_takes_the_newest_good_file_and_names_the_newer_ones(cli: RepositoryCli, inherited: Path) -> None:
     assert day_read(cli, inherited) == 3
-    assert f"skipped 4 newer, bad files (see `backstay verify {inherited}" in cli.err
+    assert f"skipped 4 newer invalid files (see `backstay verify {inherited}" in cli.err
     cli.run("keys", inherited, "-v")
     assert [day for day in range(1, 8) if f"202411{day:02d}" in cli.err] == [3, 4, 5, 6, 7]
 

@@ -43,7 +43,7 @@ def test_a_length_that_can_be_a_minute_or_a_month_removes_nothing(
     arguments = ["--endpoints", member.endpoint, "snapshot", "rotate", str(tmp_path), "--keep"]
     assert run([*arguments, "1m"], {}) == 0
     assert (tmp_path / OLD).exists()
-    assert "until you write `--keep 1min` or `--keep 1mo`" in capsys.readouterr().err
+    assert "until you specify `--keep 1min` or `--keep 1mo`" in capsys.readouterr().err
     assert run([*arguments, "0"], {}) == 0
     assert (tmp_path / OLD).exists()
     assert "--keep 0 could mean `keep all` or `keep none`" in capsys.readouterr().err

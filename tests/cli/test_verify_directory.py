@@ -57,4 +57,4 @@ def test_a_damaged_directory_never_ends_in_a_traceback(
 
 def test_a_directory_of_another_kind_is_refused(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert run(["snapshot", "verify", str(tmp_path)], {}) == 2
-    assert "is not etcd's data directory" in capsys.readouterr().err
+    assert "is not an etcd data directory" in capsys.readouterr().err
