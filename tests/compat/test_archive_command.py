@@ -122,9 +122,17 @@ def test_run_sends_an_alert_about_its_archive_and_ends_cleanly(
     with archived("run", common) as process:
         until(lambda: any((tmp_path / "near").glob("runs/*/log")))
         etcd.kill()
-        until(lambda: bool(re.search("^failing .* near: continuous archiving is failing", alerts.read_text(), re.MULTILINE)))
+        until(
+            lambda: bool(
+                re.search("^failing .* near: continuous archiving is failing", alerts.read_text(), re.MULTILINE)
+            )
+        )
         etcd.launch()
-        until(lambda: bool(re.search("^ok .* all etcd changes are being archived again", alerts.read_text(), re.MULTILINE)))
+        until(
+            lambda: bool(
+                re.search("^ok .* all etcd changes are being archived again", alerts.read_text(), re.MULTILINE)
+            )
+        )
     assert process.returncode == 0
 
 

@@ -57,7 +57,7 @@ def test_an_alarm_is_told_once_is_shown_everywhere_and_ends_with_its_repair(host
     assert 'backstay_etcd_trouble{cluster="payments",code="alarm-nospace"} 1' in (host.place / "metrics").read_text()
     assert alerts_of_run(host) == ""
     assert host.run("status") == before
-    assert "ETCD: etcd refuses new data" in host.out
+    assert "ETCD: etcd is rejecting new data" in host.out
     host.run("doctor", "--only", "quota,alarms", "--fix", "--yes")
     assert "no longer reports" in alerts_of_run(host)
     assert "backstay_etcd_trouble" not in (host.place / "metrics").read_text()

@@ -230,7 +230,9 @@ def test_a_script_that_keeps_compacting_costs_few_snapshots_a_day_and_is_told(da
     assert status.status == 3
     assert "etcd has compacted" in status.out
     assert day.at_risk() > timedelta(hours=1)
-    assert [alert["text"].partition("\n")[0] for alert in day.hosts.alerts] == ["etcd changes in etcd are not being archived"]
+    assert [alert["text"].partition("\n")[0] for alert in day.hosts.alerts] == [
+        "etcd changes in etcd are not being archived"
+    ]
 
 
 def test_a_share_that_is_away_between_two_backups_pages_nobody(day: Day) -> None:

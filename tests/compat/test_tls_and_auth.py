@@ -223,7 +223,9 @@ def test_a_certificate_for_another_name_is_named(
     place = tmp_path / "saves"
     place.mkdir()
     flags = ["--cacert", files.ca]
-    saving_fails(etcd.endpoint, flags, errors.EndpointTls.kind, "was issued for a different host name", 5, place, capsys)
+    saving_fails(
+        etcd.endpoint, flags, errors.EndpointTls.kind, "was issued for a different host name", 5, place, capsys
+    )
 
 
 @pytest.fixture(scope="module")

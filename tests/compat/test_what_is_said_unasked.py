@@ -272,7 +272,10 @@ def test_a_full_disk_silences_nothing(hosts: TimerHosts, etcd: EtcdProcess, monk
         (state / "filler").unlink()
         etcd.start()
         story.know(serving=("cp1",), backups_work=True)
-        assert subjects(story.hear()) == ["Backups of etcd are succeeding again", "The etcd problem in cluster etcd is resolved"]
+        assert subjects(story.hear()) == [
+            "Backups of etcd are succeeding again",
+            "The etcd problem in cluster etcd is resolved",
+        ]
         assert story.status().startswith("OK")
 
 
@@ -378,7 +381,10 @@ def test_each_loss_names_the_last_saved_state_before_it(story: Story) -> None:
         story.know(has_lost_data=True, saved_before_loss=saved)
         (alert,) = story.hear()
         status = " ".join(story.status().split())
-        assert "The last restore point before the data loss" in alert and "The last restore point before the data loss" in status
+        assert (
+            "The last restore point before the data loss" in alert
+            and "The last restore point before the data loss" in status
+        )
         assert "cluster-name-shared" not in status and "Changes:" not in status
         story.hosts.must("hold", "remove", "--reason", "intended")
         story.know(has_lost_data=None, saved_before_loss=None)
@@ -562,7 +568,10 @@ def planted_sentences(now: datetime) -> dict[str, tuple[Speaker, str]]:
     return {
         "`OK`": (Speaker.STATUS, "OK: the last backup is 3 min old."),
         "`No problems found`": (Speaker.DOCTOR, "OK:    No problems found."),
-        "work again": (Speaker.END_OF_ALERT, "Backups of etcd are succeeding again\nThe last run on cp1 saved everything."),
+        "work again": (
+            Speaker.END_OF_ALERT,
+            "Backups of etcd are succeeding again\nThe last run on cp1 saved everything.",
+        ),
         "[all good]": (Speaker.CONSOLE, '<div class="verdict head good"><h1>The backup is verified</h1></div>'),
         "last saved state": (Speaker.STATUS, f"{loss}\n  The backup from {hour_ago} contains the data and is on hold."),
         "was not deleted at": (Speaker.LOST, f"DELETED: namespace shop (3 objects), today at {hour_ago} UTC."),

@@ -101,7 +101,9 @@ def _own_case(life: Life, backup: OpenedStore, directory: Path, wreck: Wreck, ca
     except errors.RollForwardUnproven as problem:
         is_weak = any(reason in problem.why for reason in _TOO_LITTLE_OVERLAP)
         # A backup of 3.4 may have the leases and alarms of later entries, and only these entries can show that.
-        is_weak |= life.version.startswith("3.4") and wreck.log != "none" and "is inconsistent with the backup" in problem.why
+        is_weak |= (
+            life.version.startswith("3.4") and wreck.log != "none" and "is inconsistent with the backup" in problem.why
+        )
         # A restore stores a term, which 3.4 never updates. In its first seconds, the cluster has no version that would show this.
         has_no_version = backup.item(schema.CLUSTER, schema.CLUSTER_VERSION) is None
         is_weak |= life.version.startswith("3.4") and has_no_version and "but term 1 in the backup" in problem.why

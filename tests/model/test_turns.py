@@ -80,7 +80,9 @@ class Hosts:
         return self.now.replace(hour=2, minute=0, second=0) + timedelta(days=1)
 
     def subjects(self) -> list[str]:
-        subjects = [alert["text"].partition("\n")[0] for alert in self.alerts if "Still unresolved on" not in alert["text"]]
+        subjects = [
+            alert["text"].partition("\n")[0] for alert in self.alerts if "Still unresolved on" not in alert["text"]
+        ]
         self.alerts.clear()
         return subjects
 

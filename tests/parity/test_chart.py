@@ -321,7 +321,7 @@ def test_the_same_files_give_the_same_package(package: Path, tmp_path: Path) -> 
 
 def test_pods_that_would_lack_a_certificate_are_refused(package: Path, tmp_path: Path) -> None:
     done = helm(package, {"configuration": SERVICE, "service": {"backupsClaim": "nfs"}})
-    assert "would lack /tls/ca.pem" in done.stderr
+    assert "/tls/ca.pem would not be available" in done.stderr
     (tmp_path / "backstay.toml").write_text(SERVICE)
     assert run(["deploy", "cronjob", "--config", str(tmp_path / "backstay.toml"), "--backups-claim", "nfs"], {}) == 2
 

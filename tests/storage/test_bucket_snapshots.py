@@ -112,7 +112,9 @@ def test_every_command_that_reads_a_snapshot_reads_it_from_a_bucket(
     shell(
         "cluster", "up", "--from", address, "--etcd", newest_peer.etcd, "--directory", tmp_path / "cluster", "--dry-run"
     )
-    assert f"passed: a real etcd started on s3://backups/{TALOS}" in shell("drill", address, "--etcd", newest_peer.etcd)
+    assert f"passed: a real etcd started from s3://backups/{TALOS}" in shell(
+        "drill", address, "--etcd", newest_peer.etcd
+    )
     shell("init", tmp_path / "repo", "--plaintext")
     shell("backup", tmp_path / "repo", "--from", address)
     assert all(KEY in shell("keys", tmp_path / name) for name in ("salvaged.db", "saved.db", "data", "repo"))

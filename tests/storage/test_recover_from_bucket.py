@@ -34,4 +34,6 @@ def test_plain_copies_in_a_bucket_are_read_with_the_credentials_of_the_units(hos
         plan = host.plan()
         assert plan["source"].endswith(f"/etcd-backup-20231114-200000.db + the log of {host.data}")
         assert "not checked because a private key is required" in problems(plan).values()
-        assert host.plan(*shlex.split(plan["sources"][0]["options"]))["why_incomplete"].endswith("a private key is required")
+        assert host.plan(*shlex.split(plan["sources"][0]["options"]))["why_incomplete"].endswith(
+            "a private key is required"
+        )
