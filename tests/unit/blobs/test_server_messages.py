@@ -81,8 +81,8 @@ def test_plain_http_to_a_server_with_tls_is_named() -> None:
 @pytest.mark.parametrize(
     ("debug", "why", "helps"),
     [
-        ("ProxyAuthRequired", "proxy specified in HTTPS_PROXY", "user and password"),
-        ("dns error", "resolve the name bkt.s3.eu-1.amazonaws.com", "correct the region"),
+        ("ProxyAuthRequired", "proxy specified in HTTPS_PROXY", "user name and password"),
+        ("dns error", "resolve the host name bkt.s3.eu-1.amazonaws.com", "correct the region"),
         ("operation timed out", "does not answer", "HTTPS_PROXY"),
     ],
 )

@@ -21,7 +21,7 @@ def answers(text: str) -> str:
         (TIER + "keep-monthly = 12", "`keep_monthly`"),
         (TIER + 'keep_daily = "7"', "unquoted number, such as 7"),
         (TIER + "keep_daily = 0", "no backups would be kept"),
-        (TIER + 'keep = ["30d:1d"]', "write 1d:30d"),
+        (TIER + 'keep = ["30d:1d"]', "use 1d:30d"),
         (TIER + "keep = 30", '"30d" for days'),
         (TIER + "keep = 0", 'such as "30d"'),
         (TIER + 'keep = "forever"', '"10y"'),

@@ -173,7 +173,7 @@ VALUES = [
         (line("endpoints"), '"https://a:1,https://b:1"', '["https://a:1", "https://b:1"]'),
         (line("endpoints"), '["https://10.0.0.11"]', '"https://10.0.0.11:2379"'),
         (line("endpoints"), '["tcp://10.0.0.11:2379"]', '"https://10.0.0.11:2379"'),
-        (line("endpoints"), '["https://10.0.0.11:99999"]', "up to 65535"),
+        (line("endpoints"), '["https://10.0.0.11:99999"]', "at most 65535"),
         (line("endpoints"), '["https://a:1/health"]', '"https://a:1"'),
         (line("endpoints"), '["https//10.0.0.11:2379"]', '"https://10.0.0.11:2379"'),
         (line("location"), '"~/backups"', "/backups"),

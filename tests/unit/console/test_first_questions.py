@@ -130,7 +130,7 @@ def test_clusters_with_unverified_backups_are_not_called_good(tmp_path: Path) ->
     site.datasets["b"].backups = tuple(backups(9, until=now, level=""))
     site.look_again = lambda _: None  # type: ignore[method-assign]
     page = clusters.page(site)
-    assert page.values["title"] == "All 2 clusters have backups, but 1 newest backup is not verified yet"
+    assert page.values["title"] == "The latest backup has not been verified yet for 1 of 2 clusters"
 
 
 def test_a_backup_of_the_future_does_not_hide_that_later_ones_are_missing() -> None:

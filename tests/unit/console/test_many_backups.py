@@ -111,11 +111,11 @@ def test_a_new_backup_is_noticed_at_once(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("level", "damaged", "sentence"),
     [
-        ("coherent", "a-2", "Last night’s backup is verified, but the backup of 22 Dec 20:10 is damaged"),
+        ("coherent", "a-2", "Last night’s backup is verified, but the backup from 22 Dec 20:10 is corrupt"),
         # It passed an earlier verification, and another backup of last night is good.
-        ("coherent", "a-7", "Last night’s backup is verified, but the backup of 24 Dec 02:10 is damaged"),
-        ("", "a-2", "The latest backup has not been verified yet, but the backup of 22 Dec 20:10 is damaged"),
-        ("coherent", "of-another-storage-1", "Last night’s backup is verified, but another backup is damaged"),
+        ("coherent", "a-7", "Last night’s backup is verified, but the backup from 24 Dec 02:10 is corrupt"),
+        ("", "a-2", "The latest backup has not been verified yet, but the backup from 22 Dec 20:10 is corrupt"),
+        ("coherent", "of-another-storage-1", "Last night’s backup is verified, but another backup is corrupt"),
     ],
 )
 def test_a_damaged_backup_is_neither_hidden_nor_taken_for_another(level: str, damaged: str, sentence: str) -> None:
@@ -143,4 +143,4 @@ def test_a_slow_page_leads_to_itself(tmp_path: Path, monkeypatch: pytest.MonkeyP
         assert answer.status == 202
         assert 'content="0; url=/slow.db/keys?prefix=/a"' in answer.read().decode()
         connection.close()
-        assert "1 key below /a" in console.get("/slow.db/keys?prefix=/a").body
+        assert "1 key under /a" in console.get("/slow.db/keys?prefix=/a").body

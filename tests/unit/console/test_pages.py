@@ -172,7 +172,7 @@ def test_no_word_of_an_address_becomes_an_option(console: ConsoleClient) -> None
 def test_a_missing_page_offers_a_next_step(console: ConsoleClient) -> None:
     for target, said in (
         ("/nobody", "Page not found"),
-        ("/prod/objects?kind=nonsense", "no resource type"),
+        ("/prod/objects?kind=nonsense", "does not exist in the source"),
         ("/prod/object/pods/staging/nobody", "does not exist"),
         ("/prod/objects?at=2001-01-01", "no backup"),
         ("/prod/objects?rev=x", "is not a revision"),

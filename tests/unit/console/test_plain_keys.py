@@ -53,7 +53,7 @@ def test_one_key_is_restored_by_its_name(console: ConsoleClient) -> None:
 @pytest.mark.parametrize(
     ("wanted", "said"),
     [
-        ("/payments/", "2 keys below /payments/"),
+        ("/payments/", "2 keys under /payments/"),
         ("ess", "1 key with ess in the name"),
         ("2500}", "1 key with 2500} in the value"),
         ("nowhere", "0 keys"),

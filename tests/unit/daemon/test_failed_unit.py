@@ -20,7 +20,7 @@ def test_the_error_is_that_of_the_last_run() -> None:
     ("result", "status", "words"),
     [
         ("exit-code", "226", "could not set up the unit's sandbox"),
-        ("oom-kill", "9", "lack of memory"),
+        ("oom-kill", "9", "killed by the OOM killer"),
         ("timeout", "15", "took too long"),
     ],
 )

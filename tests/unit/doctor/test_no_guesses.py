@@ -72,5 +72,5 @@ def test_silence_does_not_prove_that_the_quorum_is_lost() -> None:
     answer = said(
         facts(live=live([replace(health(), status=None, problem=errors.DeadlineExceeded("late"))]), peers=silent)
     )
-    assert answer.summary.startswith("This member may have no quorum")
+    assert answer.summary.startswith("This member may have lost quorum")
     assert worst(answer.findings) is Severity.WARNING

@@ -16,16 +16,16 @@ WORDS = log_of("log", (ELECTION.format("01"), ELECTED, ELECTION.format("04"), EL
 @pytest.mark.parametrize(
     ("others", "expected"),
     [
-        ((), "The cluster has lost quorum, since 2026-12-24 13:04 UTC or earlier: too few members are running"),
+        ((), "The cluster has lost quorum (since at least 2026-12-24 13:04 UTC): too few members are running"),
         (
             (CP2, CP3),
-            "This member has no quorum, since 2026-12-24 13:04 UTC or earlier. The cluster needs 2 of its 3 members: "
-            "this member runs, cp2 (10.0.0.2) and cp3 (10.0.0.3) do not answer",
+            "This member has lost quorum (since at least 2026-12-24 13:04 UTC). The cluster needs 2 of its 3 members: "
+            "this member is running, cp2 (10.0.0.2) and cp3 (10.0.0.3) are not responding",
         ),
         (
             (RUNNING,),
-            "2 of 2 members are running but have no leader, since 2026-12-24 13:04 UTC or earlier: "
-            "they may be overloaded, or not reach each other",
+            "2 of 2 members are running but have no leader (since at least 2026-12-24 13:04 UTC): "
+            "they may be overloaded or unable to reach each other",
         ),
     ],
     ids=["alone", "two are silent", "all run"],

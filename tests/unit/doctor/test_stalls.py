@@ -129,7 +129,7 @@ def test_heavy_requests_are_named_by_their_keys_unless_they_are_rare_or_pages(li
     [
         ("", "no message logged"),
         ("panic: runtime error: index out of range", "index out of range"),
-        ("etcd.service: Failed with result 'oom-kill'.", "lack of memory"),
+        ("etcd.service: Failed with result 'oom-kill'.", "killed by the OOM killer"),
         ("etcd.service: Main process exited, code=killed, status=9/KILL", "9/KILL"),
     ],
 )

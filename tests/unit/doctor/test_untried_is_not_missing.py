@@ -41,7 +41,7 @@ def test_the_kubelet_is_not_started_for_a_member_that_has_lost_its_data_or_would
 
 def test_an_unresolvable_advertised_name_is_the_cause() -> None:
     serving = diagnose_with(checks.ALL, facts(unresolved_names=("etcd1.example.internal",)))
-    assert serving.summary.startswith("etcd is accepting requests, but its advertised name etcd1.example.internal")
+    assert serving.summary.startswith("etcd is accepting requests, but its advertised hostname etcd1.example.internal")
     assert serving.next_command.endswith("getent hosts etcd1.example.internal")
 
 

@@ -87,7 +87,7 @@ def test_a_bare_v2_request_is_recognized_by_its_wire_types() -> None:
 def test_a_request_of_a_later_release_has_no_body() -> None:
     data = protowire.bytes_field(5000, b"") + protowire.bytes_field(100, b"\x08\x01")
     assert decode_request(data) == requests.Request(None, 1)
-    with pytest.raises(ValueError, match="cannot be written"):
+    with pytest.raises(ValueError, match="cannot be encoded"):
         encode_request(requests.Request(None))
 
 

@@ -114,7 +114,7 @@ def test_an_unknown_field_is_noted_and_passed_over() -> None:
     found = decoder().decode(pod(spec=spec))
     assert found.problem is None
     assert found.json is not None and found.json["spec"]["nodeName"] == "node-1"
-    assert found.notes == tuple(f"field {number} of core.v1.PodSpec is not known" for number in (999, 998, 997))
+    assert found.notes == tuple(f"field {number} of core.v1.PodSpec is unknown" for number in (999, 998, 997))
 
 
 def test_text_that_is_not_utf_8_is_shown_and_noted() -> None:

@@ -69,8 +69,8 @@ REFUSED: dict[str, tuple[str, str, int, str]] = {
     "a tab": ("      - aescbc", "\t- aescbc", 6, "a tab"),
     "a no-break space": ("- identity", "-\u00a0identity", 10, "a no-break space"),
     "a fence of Markdown": ("apiVersion", "```yaml\napiVersion", 1, "a Markdown code fence"),
-    "a number for a name": ("key1", "010", 8, "a number without quotes"),
-    "a yes for a name": ("key1", "yes", 8, "a boolean without quotes"),
+    "a number for a name": ("key1", "010", 8, "an unquoted number"),
+    "a yes for a name": ("key1", "yes", 8, "an unquoted boolean"),
     "a field in capitals": ("aescbc", "AESCBC", 6, "`AESCBC` is not a known field"),
     "a resource in capitals": ("[secrets]", "[Secrets]", 4, "lowercase and plural"),
     "a field twice": ("kind: ", "kind: X\nkind: ", 3, "twice"),
@@ -79,7 +79,7 @@ REFUSED: dict[str, tuple[str, str, int, str]] = {
     "an empty secret": (SECRET, "", 9, "missing or empty"),
     "a variable": (SECRET, "${KEY}", 9, "not valid base64"),
     "a blank in the secret": (SECRET, f"'{SECRET} '", 9, "not valid base64"),
-    "a masked resource": ("[secrets]", "['*.*']\n    providers: [identity: {}]\n  - resources: [secrets]", 6, "already matched by the earlier entry"),
+    "a masked resource": ("[secrets]", "['*.*']\n    providers: [identity: {}]\n  - resources: [secrets]", 6, "already matched"),
     "another kind": ("EncryptionConfiguration", "Deployment", 1, "not an EncryptionConfiguration"),
 }  # fmt: skip
 

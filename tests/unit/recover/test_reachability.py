@@ -39,7 +39,7 @@ def member(number: int, **changes: Any) -> PeerSettings:
 
 
 FAULTS = {
-    "is not valid for 10.0.0.1, only for 10.9.0.1": {"certificate": certificate("10.9.0.1")},
+    "is not valid for 10.0.0.1 (it is valid for: 10.9.0.1)": {"certificate": certificate("10.9.0.1")},
     "expired on": {"certificate": certificate("10.0.0.1", not_after=NOW - DAY)},
     "is not valid before": {"certificate": certificate("10.0.0.1", not_before=NOW + DAY)},
     "cp2 does not trust the CA": {"certificate": certificate("10.0.0.1", authority=trustme.CA())},

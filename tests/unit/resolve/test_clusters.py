@@ -126,7 +126,7 @@ def test_the_host_may_be_mounted_elsewhere() -> None:
 
 def test_an_unverified_server_gets_a_warning(host: Host) -> None:
     said = settings(ETCDCTL_ENDPOINTS="https://10.9.9.9:2379", ETCDCTL_INSECURE_SKIP_TLS_VERIFY="true")
-    assert any("is not verified" in reason for reason in reach(said, root=host.root).reasons)
+    assert any("is not being verified" in reason for reason in reach(said, root=host.root).reasons)
 
 
 @pytest.mark.parametrize("transport", ["", "true", "false"])

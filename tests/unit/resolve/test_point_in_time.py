@@ -22,7 +22,7 @@ def test_a_time_without_a_backup_is_found_in_the_history(tmp_path: Path, capsys:
     with served(site_of(tmp_path / "near", tmp_path / "state")) as console:
         answer = console.get("/prod/objects?at=2026-11-23T00:57:20&ns=production")
         assert re.fullmatch(r"/prod/objects\?at=2026-11-23T04:00:00Z&ns=production&rev=\d+", answer.headers["Location"])
-        assert "from the history in the backup of" in console.get(answer.headers["Location"]).body
+        assert "from the history in the backup from" in console.get(answer.headers["Location"]).body
         assert console.get("/prod/objects?at=2026-11-23T12:00").status == 404
     words = ["kube", "get", str(tmp_path / "near"), "namespaces", "--at", "2026-11-23T00:57:20", "-o", "name"]
     assert run(words, {"BACKSTAY_STATE_DIR": str(tmp_path / "state")}) == 0

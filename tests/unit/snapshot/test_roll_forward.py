@@ -392,7 +392,7 @@ def test_a_database_without_a_revision_in_common_is_still_a_witness(tmp_path: Pa
     backup = members[0].backup(tmp_path / "backup.db")
     members[1].put("late", 2)
     directory = members[1].directory(tmp_path / "data", first=PURGED, database=members[1].backup(tmp_path / "last.db"))
-    assert refusal(backup, directory).endswith("which does not fit the backup")
+    assert "is inconsistent with the backup because it has revision" in refusal(backup, directory)
 
 
 def test_another_record_in_the_archive_refutes_an_adopted_tail(tmp_path: Path) -> None:

@@ -1,4 +1,4 @@
-"""A user of a running etcd who may read only some keys reads these, and learns that others are missing."""
+"""A user of a running etcd who can only read some keys reads these, and learns that others are missing."""
 
 from types import SimpleNamespace
 from typing import Any, cast
@@ -68,7 +68,7 @@ def test_the_permitted_keys_are_read_and_the_others_are_named_as_missing() -> No
     assert opened.get(b"/other/secret") is None
     assert list(opened.history(b"/other/secret")) == []
     (finding,) = opened.findings
-    assert finding.sentence == "user app: may read only the keys with the prefix /payments/, the key /shop/a"
+    assert finding.sentence == "user app: can only read the keys with the prefix /payments/, the key /shop/a"
 
 
 def test_a_command_that_needs_every_key_still_fails() -> None:
@@ -89,7 +89,7 @@ def test_without_a_user_name_the_error_of_etcd_stays() -> None:
 
 def test_a_range_that_is_no_prefix_is_named_with_both_ends() -> None:
     found = live_access.keys_withheld(cast("Client", RestrictedEtcd("app")), (key_range(b"/", b"/registry/secrets/"),))
-    assert found.evidence == "may read only the keys from / up to but not including /registry/secrets/"
+    assert found.evidence == "can only read the keys from / up to but not including /registry/secrets/"
 
 
 @pytest.mark.parametrize(
