@@ -309,7 +309,9 @@ def test_the_printed_commands_free_the_shared_files_too(site: Site) -> None:
     leaked = site.leak()
     site.type("backup")
     said = site.type(f"delete {leaked} --yes")
-    assert "In near and far: ALL of it stays in data files that 1 later backup needs" in said
+    assert re.search(
+        "In near and far: ALL of this backup's data remains stored .*?, because 1 later backup needs the same", said
+    )
     site.paste(said, "backup")
     assert "ALL of this backup's data" not in site.paste(said, "delete", "--yes")
     site.nights(2)
@@ -417,7 +419,7 @@ def test_an_unclear_word_or_a_missing_answer_deletes_nothing(site: Site, monkeyp
     site.type("backup")
     site.nights()
     assert "matches 2 backups" in site.type("delete yesterday --yes", 5)
-    assert "no backup has" in site.type("delete 20h --yes", 5), "--at would take the backup before that moment"
+    assert "no backup matches" in site.type("delete 20h --yes", 5), "--at would take the backup before that moment"
     assert "`backstay del KEY`" in site.type("delete color --yes", 2)
     assert "`backstay del KEY`" in site.type("delete /shop/1 --yes", 2)
     assert "Is a shell variable unset?" in site.type(f"delete '' {first} --yes", 2)

@@ -182,7 +182,7 @@ SLIPS = [
     ("restore|near|yesterday", 2, "write `--at yesterday`"),
     ("restore|near|/srv/r.db", 2, "write `--to /srv/r.db`"),
     ("restore|near|--at|1798110000|--to|r.db", 5, "write `--at 'before 2026-12-24T"),
-    ("restore|near|--at|1999/12/31|--to|r.db", 5, "there is no backup of 1999/12/31"),
+    ("restore|near|--at|1999/12/31|--to|r.db", 5, "there is no backup from 1999/12/31"),
     ("list|latest", 2, "`near --at latest`"),
     ("kube|get|widgets", 2, "there is no file or repository with that name"),
     ("kube|get|elsewhere|pods", 12, "specify the source first: a repository (near"),

@@ -15,11 +15,12 @@ SOURCE = Path(__file__).resolve().parents[2] / "src"
 def test_an_error_in_words(capsys: pytest.CaptureFixture[str]) -> None:
     assert run(["explain", "revision-compacted"], {}) == 0
     assert capsys.readouterr().out == (
-        "revision-compacted: The requested revision has been compacted: it is lower than the compact revision, so its data is no longer available.\n"
-        "  exit status: 5 (commands that keep etcd's exit statuses differ)\n"
-        "  whose turn:  you\n"
-        "  try again:   it will not help by itself\n"
-        "  next:        specify the compact revision or a higher one, or use an older snapshot\n"
+        "revision-compacted: The requested revision has been compacted: it is lower than the compact revision, "
+        "so its data is no longer available.\n"
+        "  exit status: 5 (differs for commands that use etcd's exit statuses)\n"
+        "  who acts:    you\n"
+        "  retry:       will not help on its own\n"
+        "  next:        specify a revision at or above the compact revision, or use an older snapshot\n"
     )
 
 

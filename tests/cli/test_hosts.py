@@ -48,7 +48,7 @@ def test_another_version_is_refused(laptop: Laptop) -> None:
 @pytest.mark.slow
 def test_clocks_that_are_far_apart_are_refused(laptop: Laptop) -> None:
     laptop.install("ssh", f'case "$*" in *cp1*) {greeting()};; *) {greeting(time=7200)};; esac')
-    assert "the clock of cp2 is" in laptop.error("recover")["what"]
+    assert "the clock on cp2 is" in laptop.error("recover")["what"]
 
 
 @pytest.mark.extended(after=1)

@@ -103,7 +103,9 @@ def test_oversized_yaml_is_rejected_in_every_kind_of_file(tmp_path: Path, file: 
     (tmp_path / "input").write_text(before + YAML_VALUES[value]() + after)
     outcome = measured(tmp_path, *command.format(snapshot(tmp_path)).split())
     assert f"code: {code}" in outcome.text
-    assert re.search("aliases|nested too|nesting depth|contains itself|larger than|`<<`|for merging", outcome.text)
+    assert re.search(
+        "aliases|nested too|levels deep|nesting depth|recursive alias|larger than|`<<`|for merging", outcome.text
+    )
 
 
 @pytest.mark.parametrize(

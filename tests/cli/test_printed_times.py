@@ -88,4 +88,4 @@ def test_a_printed_time_selects_its_backup(
                 assert selected(typed) == backup, typed
             else:
                 assert cli.run("show", cli.place, "--at", typed) == 2, typed
-                assert "has no time zone" in " ".join(cli.err.split())
+                assert "does not specify a time zone" in " ".join(cli.err.split())

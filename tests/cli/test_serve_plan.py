@@ -18,7 +18,7 @@ def test_a_sound_directory_is_served_as_it_is_and_stays_so(tmp_path: Path, capsy
     data = golden.unpack("3.5.35/killed", tmp_path / "data")
     before = {path: path.read_bytes() for path in data.rglob("*") if path.is_file()}
     assert planned("--data-dir", data) == 0
-    assert f"serves:          {data}, as it is" in capsys.readouterr().out
+    assert f"serves:          {data}, existing database" in capsys.readouterr().out
     assert {path: path.read_bytes() for path in data.rglob("*") if path.is_file()} == before
 
 

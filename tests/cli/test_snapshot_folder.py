@@ -154,7 +154,7 @@ def test_an_old_file_of_another_cluster_is_pointed_out_and_never_read(cli: Repos
     for day in (1, 3, 4):
         cron.save(day)
     assert day_read(cli, cron.folder) == 4
-    assert f"{stray} belongs to a different cluster" in cli.err
+    assert f"{stray} is from a different cluster" in cli.err
     assert cli.run("keys", cron.folder, "--at", "2024-11-02") != 0
 
 
@@ -246,7 +246,7 @@ def test_the_dry_run_of_an_import_agrees_with_the_import(cli: RepositoryCli, inh
     refused = ["refused"] * 3
     assert results(cli, "import", inherited, cli.place, "--dry-run") == (3, [*["to import"] * 3, *refused, "other"])
     assert cli.run("import", inherited, cli.place, "--dry-run") == 3
-    assert f"{stray} belongs to a different cluster" in cli.err
+    assert f"{stray} is from a different cluster" in cli.err
     assert results(cli, "import", inherited, cli.place) == (3, [*["imported"] * 3, *refused, "other"])
 
 
