@@ -10,7 +10,7 @@ README, HELM, UNDELETE = "README.md", "docs/guide/helm.md", "docs/guide/undelete
 ETCD_IMAGE = f"etcd:{INSTALLED.etcd}-0"
 
 
-DRILLED = f"etcd {INSTALLED.etcd} started on it and has all data"
+DRILLED = f"etcd {INSTALLED.etcd} started and returned all data"
 
 
 def set_up(host: Host) -> None:
@@ -53,7 +53,7 @@ def test_the_timer_saves_drills_and_deletes(host: Host) -> None:
     started = host.type(README, "sudo backstay deploy systemd --start").text
     assert "saved to 2 of 2 repositories" in started
     assert started.count(DRILLED) == 1, "inside the sandbox of the unit"
-    assert started.count(f"the same file that etcd {INSTALLED.etcd} has just started on") == 1
+    assert started.count(f"identical to the file just tested with etcd {INSTALLED.etcd}") == 1
     (first,) = backups(host)
     created = host.create("later")
 
@@ -113,7 +113,7 @@ def test_a_deleted_namespace_comes_back_and_its_pods_run(host: Host, scenario: S
     assert host.check("kubectl get secret word -n production -o jsonpath='{.data.word}' | base64 -d") == "open"
 
 
-FAILING, WORKING = "Backups of etcd fail", "Backups of etcd work again"
+FAILING, WORKING = "Backups of etcd are failing", "Backups of etcd are succeeding again"
 
 
 def start_unit(host: Host, later: str = "1 day") -> list[str]:
@@ -142,9 +142,9 @@ def test_the_timer_alerts_about_a_filling_disk_and_about_its_end(host: Host) -> 
         return host.check("cat /var/lib/backstay/mails")
 
     fill = "fallocate -l $(($(df -B1 --output=avail /var/lib/etcd | tail -1) - 90000000)) /var/lib/etcd/other"
-    assert "disk-low" in mails_after(fill, "The cluster etcd needs attention")
+    assert "disk-low" in mails_after(fill, "etcd health check failed for cluster etcd")
     assert "disk-low" in host.run("sudo backstay status -o json").out
-    mails_after("rm /var/lib/etcd/other", "The trouble with the cluster etcd is over")
+    mails_after("rm /var/lib/etcd/other", "The etcd problem in cluster etcd is resolved")
 
 
 def test_a_dead_share_and_a_killed_run_alert(boot: Boot) -> None:
@@ -162,7 +162,7 @@ def test_a_dead_share_and_a_killed_run_alert(boot: Boot) -> None:
     host.mail_alerts()
     host.type(README, "sudo backstay deploy systemd --start")
     host.check("systemctl stop backstay-etcd.timer")
-    assert "no drill has restored a backup yet" in host.check("cat /var/lib/backstay/mails")
+    assert "no drill (restore test) has succeeded yet" in host.check("cat /var/lib/backstay/mails")
 
     host.check("systemctl stop mnt-nas.mount; sed -i.good 's#^/export .*#nas /mnt/nas nosuchfs nofail#' /etc/fstab")
     host.check("systemctl daemon-reload")

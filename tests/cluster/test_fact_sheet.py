@@ -39,7 +39,7 @@ def test_a_probe_that_kills_etcd_is_shown_in_the_words_of_the_kubelet(host: Host
     host.until("ectl endpoint health")
     screen = doctor(host)
     words = " ".join(screen.split())
-    assert "the liveness probe asks 127.0.0.1:2381" in words, screen
+    assert "the liveness probe checks 127.0.0.1:2381" in words, screen
     assert 'kubelet: "Liveness probe failed: Get http://127.0.0.1:2381/livez' in words, screen
     assert re.search(r"^process +! .*restarts", screen, re.MULTILINE), screen
 

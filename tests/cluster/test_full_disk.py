@@ -54,7 +54,7 @@ def test_a_full_disk_is_told_within_three_runs_and_its_alert_ends_with_the_print
         referee.hear(well, speakers=(Speaker.STATUS,))
         if stage.alerts()[-1]["state"] == "ok":
             break
-    assert "is over" in stage.alerts()[-1]["text"]
+    assert "is resolved" in stage.alerts()[-1]["text"]
     assert not re.search("ETCD: .*(disk-full|member-unreachable)", host.type(README, "sudo backstay status").out)
 
 

@@ -41,7 +41,7 @@ class Administrator:
         """In a guest, an API server can miss its probe. `recover` then ends with 4, and the cluster must settle by itself."""
         report = self.confirm(f"recover {options}", status=(0, 4))
         if report["problem"]:
-            assert re.fullmatch("the API server of .* is not ready", report["problem"]), report
+            assert re.fullmatch("the API server on .* is not ready", report["problem"]), report
             for host in self._hosts:
                 host.until_ready()
         return report
@@ -83,7 +83,7 @@ def test_three_new_machines_become_the_cluster_and_survive_four_accidents(host: 
         new.guest.write("saved.tgz", saved)
         new.check("tar -xzf saved.tgz -C /; install -o admin -m 600 /backup/kit.txt ~admin; rm /backup/kit.txt")
     notes = admin.recover("--from /backup/near --identity kit.txt")["notes"]
-    assert any(note.startswith("backups run again") for note in notes), notes
+    assert any(note.startswith("backups have resumed") for note in notes), notes
     assert_three_equal_voters(hosts)
     assert written in third.stored_keys()
     first.until("kubectl get node new11 new12 new13")

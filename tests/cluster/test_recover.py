@@ -86,7 +86,7 @@ def test_a_full_disk_and_a_destroyed_database_lose_no_acknowledged_write(host: H
     assert acknowledged - scenario.after == set()
     assert scenario.lost == set()
     said = " ".join((report.out + report.err).split())
-    assert "Lost: nothing" in said or "the log ends with an incomplete record" in said  # if etcd died inside one
+    assert "Lost: nothing" in said or "the WAL ends with an incomplete record" in said  # if etcd died inside one
 
 
 def test_a_database_that_is_destroyed_twice_in_a_day_needs_no_key_and_loses_nothing(
@@ -133,7 +133,7 @@ def test_a_deleted_data_directory_comes_back_after_a_reboot_and_the_loss_is_unkn
         assert diagnosis["next_command"].startswith("sudo backstay recover")
         report = host.type(FRIDAY, "sudo backstay recover", "--yes --cluster-name cp1")
     assert scenario.lost == {later}
-    assert "Lost: everything that was written after" in " ".join(report.out.split())
+    assert "Lost: all writes after" in " ".join(report.out.split())
     assert host.check("stat -c %a /var/lib/etcd") == "700\n"
 
     host.check("kubectl scale deployment web -n production --replicas 2")
@@ -228,8 +228,8 @@ def test_after_etc_kubernetes_is_deleted_the_command_of_doctor_brings_the_cluste
         result = host.run(f"{command} --yes")
     screen = " ".join((result.err + result.out).split())
     assert result.status == 0, result
-    assert "install etcd again" not in diagnosis
-    assert "etcd's data is still in /var/lib/etcd" in screen and "Lost: nothing" in screen
+    assert "reinstall etcd" not in diagnosis
+    assert "the etcd data is still in /var/lib/etcd" in screen and "Lost: nothing" in screen
     assert not any(step in screen for step in ("backstay admit", "deploy systemd", "enable kubelet")), screen
     assert created in scenario.after
     assert scenario.lost == set()

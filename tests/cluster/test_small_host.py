@@ -41,7 +41,7 @@ def set_up(host: Host, keys: int) -> None:
     policy = "--schedule 02:00 --keep-daily 3 --no-archive"
     host.check(f"backstay config init --endpoints http://127.0.0.1:2379 --to /mnt/backups {policy}")
     host.mail_alerts()
-    assert "has all data" in host.check("backstay deploy systemd --start 2>&1")
+    assert "returned all data" in host.check("backstay deploy systemd --start 2>&1")
     host.check(f"systemctl stop {UNIT}.timer")
 
 
@@ -79,6 +79,6 @@ def test_it_keeps_its_backups_and_its_retention_and_says_what_to_do(
     assert "more memory" in status.out
     assert "drill-failed" not in status.out
     mails = quopri.decodestring(host.check("cat /var/lib/backstay/mails")).decode()
-    assert "could not be tested" in mails
+    assert "could not be run" in mails
     assert "more memory" in mails
     host.check("backstay restore near --to back.db")

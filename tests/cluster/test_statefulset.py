@@ -154,7 +154,7 @@ def scheduled_backup(host: Host, ledger: Ledger) -> None:
     host.check("""kubectl patch cronjob backstay-etcd -n shop -p '{"spec": {"suspend": true}}'""")
     host.check("kubectl wait -n shop --for condition=complete job --all --timeout 5m")
     log = host.check("cat /var/log/pods/shop_backstay-etcd-*/backstay/*")
-    assert f"etcd {INSTALLED.etcd} started on it and has all data" in log
+    assert f"etcd {INSTALLED.etcd} started and returned all data" in log
 
 
 def full_quota(host: Host, ledger: Ledger) -> None:

@@ -46,7 +46,7 @@ def test_the_last_disk_of_three_brings_the_quorum_back(hosts: list[Host], scenar
     assert written in scenario.after
     assert scenario.lost == set()
 
-    assert "a drill with a real etcd" in report.out, "from the image, although its manifest waits elsewhere"
+    assert "a restore test with a real etcd" in report.out, "from the image, although its manifest waits elsewhere"
 
     (join,) = set(re.findall(r"sudo backstay recover --join .*", report.out))
     for host in others:
@@ -54,6 +54,6 @@ def test_the_last_disk_of_three_brings_the_quorum_back(hosts: list[Host], scenar
         host.until("ctr version")
         joined = host.run(f"{join} --yes")
         if joined.status != 0:  # three API servers on two busy cores may need more than the four minutes that they get
-            assert "the API server was not ready" in joined.err, joined
+            assert "the API server did not become ready" in joined.err, joined
             host.check("sudo backstay recover --resume --yes")
     assert_three_equal_voters(hosts)

@@ -32,7 +32,7 @@ def test_an_upgraded_host_keeps_every_change_across_a_reboot_and_brings_deleted_
     assert backstay.__version__ in host.check("backstay version")
     assert old_backups < list_backups(host)
     wait_for_timer(host)
-    assert "Changes are saved" in host.type(README, "sudo backstay status").out
+    assert "Changes were last archived" in host.type(README, "sudo backstay status").out
     backups = list_backups(host)
 
     before_reboot = change_secret(host, "before the reboot")
@@ -65,7 +65,7 @@ def assert_that_a_deleted_namespace_comes_back(host: Host, scenario: Scenario) -
         scenario.begin_repair()
         status = host.type(README, "sudo backstay status").out
         assert "DELETED: namespace production" in status
-        (command,) = re.findall(r"Bring it back: +(.*)", status)
+        (command,) = re.findall(r"To restore it: +(.*)", status)
         host.check(f"{command} --yes")
     host.until_rolled_out()
     assert {key for key in scenario.lost if "/endpointslices/" not in key} == set(), "slices get new names"

@@ -199,7 +199,7 @@ class Administrator:
         founder = next(filter(None, map(self._host, _VOTE.findall(text))), None)
         if error["code"] == "source-unclear":
             self._choose(host, options, [command for command in printed if "--from" in command])
-        elif error["code"] == "members-disagree" and "nobody can join" in text:
+        elif error["code"] == "members-disagree" and "new members cannot join" in text:
             self.cannot_join = True
         elif error["code"] == "cluster-healthy" and "hold" in text and "--from" in options:
             self._keep_serving_data(host)
@@ -227,7 +227,7 @@ class Administrator:
         gone = [word for lost in self._cluster.lost if f"--gone {lost.name}" in text for word in ("--gone", lost.name)]
         if error["code"] == "source-unclear":
             self._choose(host, options, [command for command in printed if "--from" in command])
-        elif error["code"] == "members-disagree" and "nobody can join" in text:
+        elif error["code"] == "members-disagree" and "new members cannot join" in text:
             self.cannot_join = True
         elif error["code"] == "cluster-healthy" and "hold" in text and "--from" in options:
             self._keep_serving_data(self._host(options[options.index("--from") + 1].partition(":")[0]) or host)

@@ -90,7 +90,7 @@ def follow(steps: list[str], plane: ControlPlane, kubernetes: Tool, cli: Cluster
         "ETCDCTL_CERT": str(pki / "apiserver-etcd-client.crt"),
         "ETCDCTL_KEY": str(pki / "apiserver-etcd-client.key"),
     }
-    commands = [step.split(": ", 1)[1] for step in steps if step.startswith(("Write the stored", "Remove the old"))]
+    commands = [step.split(": ", 1)[1] for step in steps if step.startswith(("Rewrite the stored", "Remove the old"))]
     assert len(commands) == 2
     for command in commands:
         ended = subprocess.run(

@@ -166,7 +166,7 @@ def test_helm_lists_releases_with_their_history_and_values(twins: Twins, helm: P
         ("apply -f -", "`backstay kube restore`"),
         ("delete namespace production", "`backstay kube restore`"),
         ("scale deployment billing --replicas=0", "`backstay kube restore`"),
-        ("logs db-5", "no logs"),
+        ("logs db-5", "logs are not available"),
         ("exec db-5 -- true", "no running container"),
     ],
 )
@@ -190,8 +190,16 @@ def test_events_of_the_new_group_are_those_of_the_real_server(twins: Twins) -> N
     assert "regarding" in twins.same("get", "events.events.k8s.io", "-A", "-o", "json")
 
 
-@pytest.mark.parametrize("line", ["explain pods", "diff -f {}", "apply -f {}", "auth can-i get secrets --as nobody"])
-def test_kubectl_prints_the_reason_of_a_refusal(twins: Twins, line: str, tmp_path: Path) -> None:
+@pytest.mark.parametrize(
+    ("line", "reason"),
+    [
+        ("explain pods", "schemas are not available from a backup"),
+        ("diff -f {}", "this backup is read-only"),
+        ("apply -f {}", "this backup is read-only"),
+        ("auth can-i get secrets --as nobody", "RBAC roles are not evaluated"),
+    ],
+)
+def test_kubectl_prints_the_reason_of_a_refusal(twins: Twins, line: str, reason: str, tmp_path: Path) -> None:
     (file := tmp_path / "new.json").write_text('{"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "new"}}')
-    with pytest.raises(AssertionError, match="it is read-only" if "{}" in line else "this is a backup"):
+    with pytest.raises(AssertionError, match=reason):
         twins.printed(twins.ours, *line.format(file).split())

@@ -287,8 +287,8 @@ def test_claims_get_the_disks_back_that_the_storage_kept(cluster: Cluster) -> No
     cluster.kubectl("delete", "pv", f"{name}-lost-db-0")  # what the driver does for the policy Delete
     command = ["kube", "restore", str(source), "--kubeconfig", str(cluster.kubeconfig), "-n", name, "--dry-run"]
     planned = cluster.backstay(*command).stdout
-    assert f"{name}/kept-db-0: gets its old data back" in planned
-    assert f"{name}/lost-db-0: EMPTY: the reclaim policy has told the storage" in planned
+    assert f"{name}/kept-db-0: recovers its original data" in planned
+    assert f"{name}/lost-db-0: EMPTY: the reclaim policy has triggered the deletion" in planned
     cluster.restore(source, "-n", name)
     claim = cluster.get("pvc", "kept-db-0", "-n", name)
     assert (claim["status"]["phase"], claim["spec"]["volumeName"]) == ("Bound", f"{name}-kept-db-0")
@@ -456,7 +456,7 @@ def test_a_requested_port_that_somebody_took_is_a_conflict_with_the_name(cluster
     cluster.delete_namespace(name)
     cluster.create(made("Service", "thief", "default", spec={"type": "NodePort", "ports": [port]}))
     said = cluster.restore(source, "-n", name, status=3).stderr
-    assert "nodePort 30090 belongs to services/thief in default" in said
+    assert "nodePort 30090 is in use by services/thief in default" in said
     cluster.kubectl("delete", "service", "thief", "-n", "default")
     cluster.restore(source, "-n", name)
     assert cluster.get("service", "web", "-n", name)["spec"]["ports"][0]["nodePort"] == 30090

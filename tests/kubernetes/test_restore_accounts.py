@@ -208,7 +208,7 @@ class Case:
         conflicts = [entry for entry in plan["objects"] if entry["action"] == "conflict"]
         if not conflicts:
             return
-        reminder = re.search(r"(?:repeat the command|in the way) with `[^`]*(--at [^\s`]+)", said.err)
+        reminder = re.search(r"(?:rerun the command|the blocking objects) with `[^`]*(--at [^\s`]+)", said.err)
         assert reminder or "--at" in words, said.err
         for entry in conflicts:
             if entry["fixedFields"]:
@@ -239,7 +239,7 @@ class Case:
         """Run the command, answer its question, and check the result. Returns the words with the answer."""
         before = self._checked or self.target.cluster.settled_state()
         planned = self._backstay(*words, "--dry-run", "-o", "json")
-        if "the restore will ask" in planned.err:
+        if "the restore will prompt you" in planned.err:
             asked = self._backstay(*words, "--yes")
             assert asked.status == 2 and self.target.cluster.state().keys() == before.keys(), asked
             words = [*words, "--at", re.findall(r"\(--at (\S+)\)", asked.err)[-1]]
@@ -345,7 +345,7 @@ class Case:
         for workload, names in needs.items():
             if entries.get(workload, {}).get("action") == "create":
                 yield from (
-                    name for name in names if name not in after and not re.search(f"lacks .*{name[2]}", said.out)
+                    name for name in names if name not in after and not re.search(f"is missing .*{name[2]}", said.out)
                 )
 
     def _selected(self, words: list[str]) -> list[Name]:

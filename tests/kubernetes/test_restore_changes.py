@@ -267,7 +267,7 @@ def test_the_claims_of_a_pruned_namespace_are_listed_and_come_back(team: Team) -
     team.create("namespaces/added")
     team.create("persistentvolumeclaims/data", spec=CLAIM)
     assert team.restore("--prune", "namespace/added") == 0, team.said
-    assert "are not saved" in team.said
+    assert "are not backed up" in team.said
     assert team.undo() == 0 and team.has("persistentvolumeclaims/data"), team.said
 
 
@@ -328,7 +328,7 @@ def test_a_named_secret_of_a_release_goes_back_alone_and_helm_can_go_on(team: Te
     assert team.restore("secret/app") == 3 and "--overwrite secrets/app" in team.said, team.said
     state = team.report["at"]
     assert team.restore("secret/app", "--overwrite", "secrets/app") == 0, team.said
-    assert team.report["at"] == state and "goes back alone" in team.said
+    assert team.report["at"] == state and "is restored without the rest of its Helm release" in team.said
     assert team.read("secrets/app")["data"] == {"password": "b2xk"}
     team.upgrade("better", secret("YmV0"))
 

@@ -149,7 +149,7 @@ def test_two_printed_commands_give_an_application_its_objects_and_volumes(app: A
     if is_settled:
         assert all(app.uid(word) == uid for word, uid in uids.items() if uid and word != DATABASE)
     assert not is_held or app.find(DATABASE)
-    while command := screens[-1].command(r"(?:in the way|is left) with\s+`"):
+    while command := screens[-1].command(r"(?:the blocking objects|what remains) with\s+`"):
         assert len(screens) <= 2, app.transcript.read_text()
         screens.append(app.paste(command))
 
@@ -204,7 +204,7 @@ def test_a_claim_is_replaced_despite_kills_and_the_way_back_works(
     new = app.volumes()
     result = killed_after_each_write(app, app.restore("--yes").command(), tmp_path)
     assert (result.status, app.volumes()) == (0, old), result.text
-    assert f"the displaced volume {new[1]}" in result.text
+    assert f"volume {new[1]} belonged to the replaced PVC" in result.text
     app.wait_until_running()
     back = app.paste(result.way_back)
     assert (back.status, app.volumes()) == (0, new), back.text
@@ -226,7 +226,7 @@ def test_other_obstacles_are_removed_despite_kills_and_no_replica_stops(
     else:
         recreate_statefulset(app)
     app.back_up()
-    command = app.restore("--dry-run").command("what is in the way:")
+    command = app.restore("--dry-run").command("the blocking objects:")
     result = killed_after_each_write(app, command, tmp_path)
     assert (result.status, contents(app), app.volumes()) == (0, before, old), result.text
     app.wait_until_running()
@@ -412,7 +412,7 @@ def test_a_claim_stays_if_its_statefulset_would_skip_the_old_volume(app: Applica
     uids = list(map(app.uid, (CLAIMS[0], PODS[0])))
     screen = app.restore(CLAIMS[0], "--at", "latest", "--replace", CLAIMS[0], "--yes")
     assert (screen.status, list(map(app.uid, (CLAIMS[0], PODS[0])))) == (3, uids), screen.text
-    assert "its template asks for 2Gi" in " ".join(screen.text.split())
+    assert "Its PVC template requests 2Gi" in " ".join(screen.text.split())
 
 
 def test_the_plan_says_that_another_template_replaces_the_pods(app: Application) -> None:
@@ -421,7 +421,7 @@ def test_the_plan_says_that_another_template_replaces_the_pods(app: Application)
     template["spec"]["containers"][0]["image"] = "example.test/main:2"
     recreate_statefulset(app, template=template)
     said = app.restore("--replace", STATEFULSET, "--dry-run").text
-    assert "a rollout replaces its Pods" in said and "spec.podManagementPolicy" in said, said
+    assert "a rollout then replaces the pods" in said and "spec.podManagementPolicy" in said, said
 
 
 @pytest.mark.parametrize("owner", ["another cluster", "Helm"])

@@ -13,7 +13,7 @@ def test_a_lab_goes_on_after_every_interruption(learner: OrdinaryUser) -> None:
     assert [(each["step"], each["why"]) for each in results] == [
         ("killed supervisor", "it was killed"),
         ("killed terminal", "its terminal was closed"),
-        ("time was up", "its time was up"),
+        ("time was up", "its time limit was reached"),
         ("paused", ""),
         ("full disk", "it was killed"),
     ]

@@ -271,7 +271,7 @@ FAULTS = {
         lambda _: f"{PKI}/ca.crt",
         _NOT_READY,
         "certificate-wrong",
-        clue="etcd-cafile|has not signed",
+        clue="etcd-cafile|was not signed by",
     ),
     "api-unknown-flag": _wrong_flag(
         API_SERVER, "insecure-port", lambda _: "0", _NOT_READY, "settings-wrong", clue="insecure-port"
@@ -279,7 +279,7 @@ FAULTS = {
     "api-manifest-moved": _moved_manifest(
         API_SERVER, _NOT_READY, "manifest-missing", clue=r"kube-apiserver\.yaml|no manifest"
     ),
-    "api-unit-stopped": _stopped_unit(API_SERVER, _NOT_READY, clue="does not run|stopped"),
+    "api-unit-stopped": _stopped_unit(API_SERVER, _NOT_READY, clue="is not running|stopped"),
     # The quorum
     "quota": Fault(
         causes=("quota-exceeded",),
@@ -420,35 +420,35 @@ FAULTS = {
 }
 
 
-_EXPIRED = r"has expired"
+_EXPIRED = r"expired on"
 FACTS = {
     "api-certificate-expired": _EXPIRED,
     "api-client-certificate-expired": _EXPIRED,
     "api-wrong-etcd-port": r"--etcd-servers=\S+:2380",
-    "api-wrong-ca": r"has not signed|unknown authority",
+    "api-wrong-ca": r"not signed by --etcd-cafile|unknown authority",
     "api-unknown-flag": r"insecure-port",
     "api-manifest-moved": r"kube-apiserver\.yaml",
     "api-unit-stopped": r"kube-apiserver\S* is inactive",
     "quota": r"NOSPACE",
     "firewall": r":2380: .*timed out|connected to 0|no leader",
-    "machine-gone": r"No route to host|no answer to the connection|accepts no connection",
-    "member-removed": r"removed|lists only",
-    "half-joined": r"no manifest",
-    "data-emptied": r"no database|no key|already been bootstrapped|tocommit|last backup has revision|cluster \w{6}",
-    "database-damaged": r"invalid database|meta page|magic is 0xffffffff",
+    "machine-gone": r"No route to host|connection attempt timed out|is not accepting connections",
+    "member-removed": r"removed|member list on \S+ contains only",
+    "half-joined": r"no etcd manifest",
+    "data-emptied": r"no database|no key|already been bootstrapped|tocommit|last backup is at revision|cluster \w{6}",
+    "database-damaged": r"invalid database|meta page|magic number is 0xffffffff",
     "log-damaged": r"WAL|wal:|log-damaged",
     "unit-stopped": r"etcd\S* is inactive",
     "unit-masked": r"is masked",
-    "kubelet-stopped": r"kubelet does not run",
+    "kubelet-stopped": r"kubelet is not running",
     "manifest-moved": r"/etc/kubernetes/etcd\.yaml",
     "bad-value": r"8G",
     "unknown-flag": r"enable-v2",
-    "wrong-data-dir": r"etcd-data|inside its container",
+    "wrong-data-dir": r"etcd-data|inside the container",
     "certificate-expired": _EXPIRED,
     "peer-certificate-of-other-ca": r"not signed by its CA",
     "key-of-other-certificate": r"does not match",
-    "wrong-owner": r"permission denied|cannot use",
-    "port-taken": r"address already in use|python\S* listens at port 2379",
+    "wrong-owner": r"permission denied|cannot access",
+    "port-taken": r"address already in use|python\S* is listening on port 2379",
     "frozen": r"suspended",
     "disk-full": r"\b0 B free|no space left",
     "disk-unmounted": r"nothing is mounted",

@@ -68,7 +68,7 @@ def test_an_interrupted_recovery_ends_although_the_container_starts(host: Contai
 
 def test_a_member_that_might_not_start_again_does_not_stand_by(host: ContainerHost) -> None:
     host.failing.add("docker")
-    assert "might not start again" in host.backstay("recover", "--stand-by", "--yes").err
+    assert "might fail to restart" in host.backstay("recover", "--stand-by", "--yes").err
     assert host.served(30) == {b"saved", b"later"}
 
 
@@ -77,7 +77,7 @@ def test_an_old_journal_keeps_the_old_data_if_the_restored_directory_is_deleted(
     interrupt(host, "began", "exchange")
     as_released(host)
     shutil.rmtree(next(host.data.parent.glob("etcd.recover-*")))
-    assert "has disappeared" in host.backstay("recover", "--resume").err
+    assert "the restored data is missing" in host.backstay("recover", "--resume").err
     assert host.backstay("recover", "--rollback", "--yes").status == 0
     host.wait_serving()
     assert host.served(30) == {b"saved", b"later"}

@@ -63,7 +63,7 @@ def test_a_cause_is_named_and_its_next_command_loses_nothing(cause: Cause, place
         elif cause.is_repaired:
             fixed = scene.fix(*said["next_command"].removeprefix("sudo backstay doctor --fix").split())
             assert (fixed["outcome"]["state"], fixed["cause"]) == ("repaired", "none"), fixed
-            assert "has the same" in fixed["outcome"]["proof"]
+            assert "did not change" in fixed["outcome"]["proof"]
         else:
             done = scene.type(said["next_command"])
             assert done.returncode in (0, 3), done.stderr
@@ -141,7 +141,7 @@ def test_a_lost_quorum_comes_back_by_starting_the_hosts_that_are_named(hosts: Ho
     deadline = time.monotonic() + WORDS_SECONDS
     while (said := _doctor(cp1))["cause"] != "quorum-lost" and time.monotonic() < deadline:
         time.sleep(0.5)
-    assert "cp2 (127.0.0.2) and cp3 (127.0.0.3) do not answer" in said["sentence"], said
+    assert "cp2 (127.0.0.2) and cp3 (127.0.0.3) are not responding" in said["sentence"], said
     assert said["next_command"] == "sudo backstay doctor   # on 127.0.0.2"
     assert _doctor(cp2)["next_command"] == "sudo systemctl start kubelet"
     cp2.kubelet.go_on()
@@ -198,7 +198,7 @@ def test_hosts_that_each_restored_a_backup_become_one_cluster_again(later_keys: 
         write(apart, "later", later_keys)
         assert _doctor(cp1, "--endpoints", ",".join(each.endpoint for each in apart))["cause"] == "two-clusters"
         refusal = type_on(cp2, f"backstay recover --join {cp1.endpoint} --cluster-name cp2").stderr
-        (correction,) = re.findall(r"on the host of cp1, run `(.*?)`", refusal)
+        (correction,) = re.findall(r"on the host that runs cp1, run `(.*?)`", refusal)
         type_on(cp1, correction)
         assert "peer-url-default" not in {each["code"] for each in _doctor(cp1)["findings"]}
         with timed_reads(*(plane.client for plane in apart)):
@@ -240,7 +240,7 @@ def test_the_next_release_is_asked_before_the_upgrade(place: Path) -> None:
         said = scene.doctor("--before-upgrade", "3.6")
         assert said["cause"] == "upgrade-refused"
         assert "enable-v2" in said["sentence"]
-        assert "delete this flag" in said["decision"]
+        assert "remove this flag" in said["decision"]
         scene.tell()
         scene.stop()
         scene.start(0.1)

@@ -106,7 +106,7 @@ def test_a_key_that_no_backup_contains_is_not_promised(host: ProtectedHost) -> N
     answer = doctor(host)
 
     assert (answer["cause"], answer["repair"]) == (CAUSE, None)
-    assert "no configured repository has a backup with it" in answer["sentence"]
+    assert "none of the configured repositories has a backup that contains it" in answer["sentence"]
 
 
 @pytest.mark.extended

@@ -50,6 +50,6 @@ def test_a_rule_against_only_new_connections_is_quoted_on_its_host(tmp_path: Pat
         cluster.install()
         cluster.machines["cp3"].do(f"echo '{FIREWALL.replace('drop', 'tcp flags syn / syn,ack drop')}' | nft -f -")
         screen = cluster.backstay("cp3", "doctor --skip clock,backups").text
-        assert "Nothing is wrong" not in screen
-        assert "cp3: its firewall drops new connections from the others" in " ".join(screen.split())
+        assert "No problems found" not in screen
+        assert "cp3: its firewall drops new peer connections" in " ".join(screen.split())
         assert "tcp dport 2380" in " ".join(screen.split())

@@ -216,10 +216,10 @@ def test_the_plan_says_that_a_removed_database_cannot_be_kept(tmp_path: Path) ->
         def plan() -> str:
             return " ".join(host.backstay("recover", "--from", file, "--plan").out.split())
 
-        assert "a rollback will not bring it back" not in plan()
+        assert "a rollback will not restore it" not in plan()
         delete(host)
-        assert "its database is no longer in its data directory" in plan()
-        assert "a rollback will not bring it back" in plan()
+        assert "its database is missing from the data directory" in plan()
+        assert "a rollback will not restore it" in plan()
 
 
 def test_deleted_files_are_neither_called_kept_nor_rolled_back_to(tmp_path: Path) -> None:
@@ -227,7 +227,7 @@ def test_deleted_files_are_neither_called_kept_nor_rolled_back_to(tmp_path: Path
         host, file = site.subject, site.subject.root / "saved.db"
         delete(host)
         site.run("snapshot", "save", file)
-        assert "Old data: no database is left" in host.backstay("recover", "--from", file, "--plan").out
+        assert "Old data: no database remains" in host.backstay("recover", "--from", file, "--plan").out
         site.run("recover", "--from", file, "--cluster-name", host.name, "--yes")
         assert "no old data" in host.backstay("recover", "--rollback", "--cluster-name", host.name, "--yes").err
         assert host.served(30) == site.acknowledged

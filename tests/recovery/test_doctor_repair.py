@@ -95,7 +95,7 @@ def test_the_keys_are_compared_although_etcd_has_written_during_the_first_read(
     monkeypatch.setattr(executor, "open_store", open_during_a_start)
     fixed = scene.doctor("--fix", "--cause", "certificate-wrong", "--yes")
     assert executor.open_store is open_store
-    assert "has the same" in fixed["outcome"]["proof"]
+    assert "did not change" in fixed["outcome"]["proof"]
 
 
 @pytest.mark.parametrize("moment", OF_FIX)
@@ -155,7 +155,7 @@ def test_an_undo_shows_the_writes_that_etcd_will_no_longer_serve(scene: Scene, m
     assert scene.doctor("--fix", "--yes")["outcome"]["state"] == "repaired"
     fill(scene.plane, 7)
     _, _, plan = command(scene.plane, "doctor", "--undo", "--dry-run")
-    assert "etcd has stored 7 writes since the repair" in plan and f"stays in {other}" in plan
+    assert "etcd has stored 7 writes since the repair" in plan and f"will remain in {other}" in plan
     assert "7 writes" in scene.doctor("--undo", "--yes")["warning"]
     scene.stop()
     shutil.rmtree(other)

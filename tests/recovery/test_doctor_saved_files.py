@@ -150,7 +150,7 @@ def test_a_moved_manifest_and_an_unused_key_are_not_restored(host: ProtectedHost
 
     shutil.copy(host.plane.manifests / "etcd.yaml", host.plane.path("/etc/kubernetes"))
     lose(host, f"{MANIFESTS}/etcd.yaml")
-    assert diagnose(host)["repair"]["title"] == "put etcd's manifest back"
+    assert diagnose(host)["repair"]["title"] == "restore the etcd manifest"
 
 
 @pytest.mark.extended
@@ -162,4 +162,4 @@ def test_a_saved_file_is_not_restored_beside_a_renewed_partner(name: str, host: 
     answer = diagnose(host)
 
     assert (answer["cause"], answer["repair"]) == ("certificate-wrong", None)
-    assert "was replaced after the backup" in host.out
+    assert "does not match the newer" in host.out

@@ -53,7 +53,7 @@ FAULTS = (
 )
 FACTS = {
     "slow-disk": "syncs",
-    "process-starved": "doctor waited|requests failed",
+    "process-starved": "doctor's requests took over|requests failed",
     "slow-network": "reads take",
     "heavy-requests": "requests",
     "etcd-crashes": "3 crashes",
@@ -183,4 +183,4 @@ def test_a_proxy_is_not_taken_for_a_member(start_etcd: StartEtcd, tmp_path: Path
             status, out, _ = command(laptop, *DOCTOR, "--endpoints", f"http://{address}")
         finally:
             proxy.kill()
-    assert (status, "hides its members" in json.loads(out)["sentence"]) == (0, True)
+    assert (status, "cannot check individual members" in json.loads(out)["sentence"]) == (0, True)

@@ -118,7 +118,7 @@ def test_a_death_inside_a_record_brings_every_acknowledged_write_back_but_proves
 
         assert recovered.returncode == 0, recovered.stderr
         assert not json.loads(recovered.stdout)["lost_nothing"]
-        assert "the log ends with an incomplete record" in recovered.stderr
+        assert "the WAL ends with an incomplete record" in recovered.stderr
         with plane.client() as client:
             assert acknowledged <= {each.key for each in client.kv.range(REGISTRY, range_end=REGISTRY_END).items}
 

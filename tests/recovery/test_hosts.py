@@ -94,7 +94,7 @@ def test_a_mass_deletion_is_a_choice_and_a_second_administrator_is_refused(hosts
         assert "another command with --hosts" in laptop.error("recover", "--yes")["what"]
         assert "another command with --hosts" in refused(hosts["cp2"], "--stand-by")
         out, err = first.communicate("y\n")
-    assert (first.returncode, "deleted, now back: 20" in out) == (0, True), err + out
+    assert (first.returncode, "deleted (now restored): 20" in out) == (0, True), err + out
 
 
 def test_the_key_passes_no_sudo_in_the_clear_and_goes_onto_no_disk(
@@ -108,7 +108,7 @@ def test_the_key_passes_no_sudo_in_the_clear_and_goes_onto_no_disk(
     assert laptop.error(*back)["code"] == "cluster-healthy"
     assert laptop.json(*back, "--cluster-name", "cp2")["recovered"]["keys"] == 20
     (hosts["cp1"].root / "unreachable").touch()
-    assert "etcd still runs on cp1" in laptop.error("recover", "--rollback", "--gone", "cp1", "--yes")["what"]
+    assert "etcd is still running on cp1" in laptop.error("recover", "--rollback", "--gone", "cp1", "--yes")["what"]
     secret = next(word for word in safe.key.read_text().split() if word.startswith("AGE-SECRET-KEY"))
     assert not any(secret in laptop.sent_to(name) for name in EVERYBODY)
     files = (
@@ -144,7 +144,8 @@ def test_a_host_of_another_cluster_is_refused(hosts: Hosts, laptop: Laptop, tmp_
         other.wait_ready()
         fill(other, 3)
         assert (
-            laptop.error("recover", "--plan", "--from", f"cp1:{snapshot}")["what"] == "other belongs to another cluster"
+            laptop.error("recover", "--plan", "--from", f"cp1:{snapshot}")["what"]
+            == "other belongs to a different cluster"
         )
 
 
@@ -200,7 +201,7 @@ def test_gone_members_that_return_during_the_question_leave_no_open_recovery(hos
         hosts.power_on("cp2", "cp3")
         retried(lambda: fill(hosts["cp2"], 1))
         _, said = command.communicate("y\n")
-    assert "runs again, so nothing was changed" in " ".join(said.split())
+    assert "is running again, so nothing was changed" in " ".join(said.split())
     assert laptop.error("recover", "--resume")["code"] == "recovery-absent"
 
 

@@ -83,9 +83,9 @@ def test_after_the_printed_steps_older_data_is_no_accident(is_real: bool, tmp_pa
 def test_the_printed_join_warns_if_it_replaces_data_that_is_served(is_real: bool, tmp_path: Path) -> None:
     with k0s_cluster(tmp_path, 1, is_real=is_real) as (controller,):
         join = "backstay recover --join https://10.9.0.2:9443 -o json"
-        assert "this host serves" in json.loads(controller.type(join, ExitStatus.WARNINGS))["notes"][0]
+        assert "this host is serving requests" in json.loads(controller.type(join, ExitStatus.WARNINGS))["notes"][0]
         controller.type("systemctl stop k0scontroller")
-        assert "this host serves" not in controller.type(join, ExitStatus.WARNINGS)
+        assert "this host is serving requests" not in controller.type(join, ExitStatus.WARNINGS)
 
 
 def test_the_keys_of_the_cluster_come_back_after_k0s_has_filled_an_emptied_disk(is_real: bool, tmp_path: Path) -> None:

@@ -117,7 +117,7 @@ def test_the_plan_names_the_release_of_a_backup_from_before_an_upgrade(
         assert not any("from Kubernetes" in notice for notice in host.plan("--at", "latest")["notices"])
         saved = manifest.read_text()
         manifest.write_text(saved.replace(f":{newest_peer.version}-0", ":v1.34.3"))
-        (notice,) = (notice for notice in host.plan("--at", "latest")["notices"] if "manifests of 1.34.3" in notice)
+        (notice,) = (notice for notice in host.plan("--at", "latest")["notices"] if "1.34.3 manifests" in notice)
         monkeypatch.chdir(tmp_path)
         command = notice.split("`")[1].split()
         assert host.run(*command[2:]) == 0, host.err

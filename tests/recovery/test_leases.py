@@ -51,7 +51,7 @@ def test_a_service_registry_is_not_taken_for_kubernetes(host: Host, tmp_path: Pa
 def test_the_plan_names_the_locks_of_a_program_that_shares_the_etcd_of_kubernetes(host: Host, tmp_path: Path) -> None:
     plan, _, keys = recover_after_failover(host, tmp_path / "backup.db", "/registry/masterleases/10.0.0.1")
     assert keys.keys() == {LOCK, "/registry/masterleases/10.0.0.1", "/settings"}
-    assert f"1 key of other programs ({LOCK})" in plan
+    assert f"Other applications have attached 1 key to leases ({LOCK})" in plan
 
 
 def test_an_earlier_revision_is_at_least_as_old_as_its_backup(

@@ -124,11 +124,11 @@ def test_an_operator_is_asked_only_once(host: ProtectedHost) -> None:
     status, screen = on_a_terminal("recover", environment=host.environment, typed="y\n")
 
     assert (status, has_saved_keys(host.plane), count_keys(host.plane)) == (0, True, KEYS), screen
-    assert "was installed again" in screen and "healthy" not in screen and "No source" not in screen
+    assert "was reinstalled" in screen and "healthy" not in screen and "No single source" not in screen
     plan, result = screen.split("[y/N]")
     for part in (plan, result):
         assert len(part.splitlines()) <= ROWS, part
-    assert not re.search("[0-9a-f]{16}|revision|other data|lacks", screen), screen
+    assert not re.search("[0-9a-f]{16}|revision|different data|missing from", screen), screen
     assert all(len(line) <= COLUMNS for line in plan.splitlines()[1:] if str(host.place.parent) not in line), plan
 
 
@@ -150,7 +150,7 @@ def test_yes_alone_does_not_install_the_saved_ca_on_a_new_cluster_that_is_in_use
     assert host.run("recover", "--yes") == ExitStatus.USAGE
     assert host.run(*back, "--yes", "--pki", "restore") == ExitStatus.REFUSED
     assert host.run(*back, "--yes", "--cluster-name", "cp1") == ExitStatus.USAGE
-    assert "--pki restore" in host.err and "does not hold a new, unused cluster" in host.err
+    assert "--pki restore" in host.err and "is not a new, unused cluster" in host.err
     assert (read_files(plane.root), count_keys(plane)) == (new_files, len(OF_KUBEADM) + 1)
 
     status, screen = on_a_terminal(*back, environment=host.environment, typed="restore\ncp1\n")
@@ -165,7 +165,7 @@ def test_yes_alone_does_not_install_the_saved_ca_on_a_host_with_another_name(hos
     install([plane], ClusterKeys())
     new_files = read_files(plane.root)
     assert host.run("recover", "--yes") == ExitStatus.USAGE, host.err
-    assert "other is not a control-plane node of the saved cluster" in host.err
+    assert "other is not a control-plane node of the backed-up cluster" in host.err
     assert (read_files(plane.root), count_keys(plane)) == (new_files, 0)
 
 
@@ -327,7 +327,7 @@ def test_yes_alone_does_not_install_a_ca_that_was_rotated_before_the_reinstallat
     install([plane], ClusterKeys())
     new_files = read_files(plane.root)
     assert host.run("recover", "--yes", "--at", before_rotation) == ExitStatus.USAGE, host.err
-    assert "was replaced" in host.err and "--pki keep" in host.err
+    assert "has been replaced" in host.err and "--pki keep" in host.err
     assert read_files(plane.root) == new_files
 
 
@@ -399,7 +399,7 @@ def test_a_single_reinstalled_host_ends_up_with_the_cas_of_the_others(newest_pee
         reinstalled.kubelet.pause()
         reinstalled.write_manifests()
         install([reinstalled], ClusterKeys(), trustme.CA())
-        assert "would keep other CAs" in laptop.error(*back, "--pki", "keep")["what"]
+        assert "would differ from those on" in laptop.error(*back, "--pki", "keep")["what"]
         laptop.json(*back)
         assert [(has_saved_keys(plane), count_keys(plane)) for plane in hosts] == [(True, KEYS)] * 3
         assert etcd_authorities(hosts) == saved_authorities
@@ -413,7 +413,7 @@ def test_with_hosts_yes_alone_stops_on_a_new_cluster_that_is_in_use(newest_peer:
         put(hosts["cp1"], *OF_KUBEADM, "/registry/deployments/shop/web")
         new_files = [read_files(plane.root) for plane in hosts]
         error = laptop.error(*back, "--cluster-name", "cp1")
-        assert "does not hold a new, unused cluster" in error["why"]
+        assert "is not a new, unused cluster" in error["why"]
         assert [read_files(plane.root) for plane in hosts] == new_files
 
 
@@ -423,7 +423,7 @@ def test_a_second_recovery_and_status_report_that_the_nodes_are_still_locked_out
     host.json("backup", "near", "--with-companions", "kubeadm")
     again = ("recover", "--yes", "--cluster-name", "cp1", "--at")
     assert host.run(*again, "latest") == ExitStatus.WARNINGS, host.err
-    assert "locks out" in host.err and "recover --pki restore" in host.out
+    assert "are locked out" in host.err and "recover --pki restore" in host.out
     assert host.run("status", "-o", "json") != 0
     assert "pki-not-restored" in host.out
     # The later backups contain the new CA beside the saved data, which must not be mistaken for a rotation.

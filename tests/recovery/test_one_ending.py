@@ -65,5 +65,9 @@ def test_failure_rollback_success_and_a_closed_terminal_are_all_in_the_report(
 
         capsys.readouterr()
         host.run("report", "--since", "1d")
-        events = ("a recovery failed", "the cluster was put back as before a recovery", "the cluster was recovered, in")
+        events = (
+            "a recovery failed",
+            "the cluster was rolled back to its pre-recovery state",
+            "the cluster was recovered in",
+        )
         assert [host.out.count(event) for event in events] == [1, 1, 1], host.out

@@ -121,7 +121,7 @@ def test_nothing_is_replaced_under_argo_cd_or_without_a_majority(pods: EmptyDirS
     with pods.frozen(2):
         _, error = pods.run("recover", "--yes", "--skip-preflight")
     assert error["code"] == "join-refused"
-    assert "does not serve" in error["why"]
+    assert "is not serving requests" in error["why"]
     assert pods.changes == []
 
 

@@ -65,11 +65,11 @@ def test_the_plan_says_what_it_would_say_after_reading_the_backup(
     host.plane.wait_for(lambda: host.plane.kubelet.process("kube-apiserver") is None, "the API server does not end")
     unread = host.plan()
     assert unread["is_of_kubernetes"]
-    assert "reading runs" not in host.err
+    assert "reading backup data" not in host.err
     with monkeypatch.context() as patch:
         patch.setattr(unread_backup, "READ_AT_ONCE_BYTES", 1 << 30)
         read = host.plan()
-        assert "reading runs" in host.err
+        assert "reading backup data" in host.err
     for field in (
         "source",
         "revision_before",
@@ -81,7 +81,7 @@ def test_the_plan_says_what_it_would_say_after_reading_the_backup(
     ):
         assert unread[field] == read[field]
     assert unread["sources"][0] == read["sources"][0]
-    assert [notice for notice in unread["notices"] if "not verified yet" not in notice] == read["notices"]
+    assert [notice for notice in unread["notices"] if "not been verified yet" not in notice] == read["notices"]
     assert unread["is_timed_by_drill"]
     assert unread["drilled_sha256"] and read["drilled_sha256"]
 
@@ -110,7 +110,7 @@ def test_damage_that_shows_after_the_confirmation_leads_to_a_new_plan(host: Prot
     empty_the_disk(host.plane)
 
     assert host.run(*CONFIRMED) == 0, host.err
-    assert "nothing was changed, and backstay plans again" in host.err
+    assert "nothing was changed, and backstay will create a new plan" in host.err
     assert "has newer data" in host.err
     assert served(host.plane) == before
 
@@ -134,7 +134,7 @@ def test_the_end_of_the_archive_is_planned_without_the_records_of_its_backup(
     before = served(host.plane)
     empty_the_disk(host.plane)
     unread = host.plan()
-    assert "reading runs" not in host.err
+    assert "reading backup data" not in host.err
     with monkeypatch.context() as patch:
         patch.setattr(unread_backup, "READ_AT_ONCE_BYTES", 1 << 30)
         read = host.plan()
@@ -143,7 +143,7 @@ def test_the_end_of_the_archive_is_planned_without_the_records_of_its_backup(
     assert unread["sources"][0] == read["sources"][0]
     for field in ("revision_before", "revision_after", "lasting_keys", "counted_keys", "continued_backups"):
         assert unread[field] == read[field]
-    assert [notice for notice in unread["notices"] if "not verified yet" not in notice] == read["notices"]
+    assert [notice for notice in unread["notices"] if "not been verified yet" not in notice] == read["notices"]
 
     report = host.json(*CONFIRMED)
     assert (report["proof"], report["keys"]) == ("quarantine", 24)
@@ -163,7 +163,7 @@ def test_a_mass_deletion_in_an_unread_archive_is_noticed(host: ProtectedHost, mo
     read = host.plan()
     assert unread["is_built"]
     assert any("many keys were deleted" in notice for notice in unread["notices"])
-    assert [notice for notice in unread["notices"] if "not verified yet" not in notice] == read["notices"]
+    assert [notice for notice in unread["notices"] if "not been verified yet" not in notice] == read["notices"]
     assert unread["sources"][0] == read["sources"][0]
 
 

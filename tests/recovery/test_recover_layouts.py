@@ -57,7 +57,7 @@ def test_a_systemd_etcd_is_stopped_restored_sealed_and_started(newest_peer: Peer
     host = LocalHost(root, units=manager)
     try:
         plan = plan_on(host, RecoverOptions(snapshot, gone=("other",)))
-        assert any("runs no API server" in notice for notice in plan.notices)
+        assert any("no API server is running on this host" in notice for notice in plan.notices)
         report = recovery_on(host).begin(plan)
         assert manager.calls == ["reload", "stop etcd.service", "reload", "start etcd.service"]
         assert report.keys == 1

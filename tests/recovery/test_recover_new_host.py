@@ -69,9 +69,11 @@ def test_the_kit_and_the_address_bring_a_lost_host_back(
             elsewhere.setattr("backstay.recover.host.new_host._listen_addresses", lambda etcd: ["192.0.2.7"])
             elsewhere.setattr(LocalHost, "addresses", lambda host: frozenset({"127.0.0.1"}))
             assert host.run(*command) == errors.StartPrevented.kind.exit_status
-            assert "etcd listens on 192.0.2.7, and this host has no such address" in host.err
+            assert "etcd listens on 192.0.2.7, which is not an address of this host" in host.err
         assert host.run(*command, "--plan") == 0, host.err
-        assert f"replaced by those of the backup, and kept beside the journal: {SETTINGS}" in host.out
+        assert (
+            f"backed-up versions, and the originals will be saved next to the recovery journal: {SETTINGS}" in host.out
+        )
         assert files_of(plane) == bare
         assert sorted(path.name for path in plane.path("/var/lib").iterdir()) == ["backstay", "kubelet"]
         assert [path.name for path in plane.path("/var/lib/backstay").iterdir()] == ["log"]
@@ -172,7 +174,7 @@ def test_a_new_machine_is_not_ok_until_kubectl_works_and_backups_run(
         status = host.run("recover", "--from", host.near, "--identity", host.kit, "--yes", "-o", "json")
         report = json.loads(host.out)
         assert (status, f":{dead_balancer}, the address in" in report["problem"]) == (4, True)
-        assert (host.run("doctor", *SKIPPED), "kubectl does not reach it" in host.out) == (4, True), host.out
+        assert (host.run("doctor", *SKIPPED), "kubectl cannot reach it" in host.out) == (4, True), host.out
         write_admin_conf(plane, plane.ports.api_server)
         assert host.run("doctor", *SKIPPED) in (0, 3), host.out
 
@@ -204,6 +206,6 @@ def test_a_host_that_has_lost_only_its_manifests_is_described_as_such_and_needs_
         shutil.rmtree(plane.path("/etc/kubernetes"))
         plane.kubelet.go_on()
 
-        assert f"but etcd's data is still in {plane.data}" in host.plan()["situation"]
+        assert f"but the etcd data is still in {plane.data}" in host.plan()["situation"]
         report = host.json("recover", "--yes")
         assert (report["lost_nothing"], bool(report["backups"]), report["reminders"]) == (True, True, [])

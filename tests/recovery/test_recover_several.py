@@ -42,7 +42,7 @@ def test_a_cluster_of_three_comes_back_host_by_host(version: str, tmp_path: Path
         fill(hosts["cp1"], KEYS)
         snapshot = save(hosts["cp1"], tmp_path / "etcd.db")
         everything_lost(hosts, snapshot)
-        assert "the recovered cluster runs on another host" in refused(hosts["cp1"], "--rollback")
+        assert "the recovered cluster is running on another host" in refused(hosts["cp1"], "--rollback")
         hosts.same_everywhere()
         each_log_continues_the_first_backup(hosts, tmp_path)
 
@@ -66,7 +66,7 @@ def everything_lost(hosts: Hosts, snapshot: Path) -> None:
     hosts.power_cut()
     hosts.power_on("cp2")
     hosts.wipe("cp1")
-    assert "etcd on cp3 could start again and continue the old cluster" in refused(
+    assert "etcd on cp3 could restart and bring the old cluster back" in refused(
         hosts["cp1"], "--from", snapshot, "--gone", "cp2", "--cluster-name", "cp1"
     )
     waiting = recover(hosts["cp2"], "--stand-by")
@@ -77,7 +77,7 @@ def everything_lost(hosts: Hosts, snapshot: Path) -> None:
     sys.stdout.write(f"everything lost -> API ready: {founded['seconds_to_ready']} s\n")
     assert founded["next_hosts"] == ["cp2"]  # cp3 is not expected, but may still join
     assert founded["keys"] == KEYS
-    assert "--founder is missing: specify the id of a member" in refused(hosts["cp2"], *joining(founded)[:2])
+    assert "--founder is required: specify the ID of a member" in refused(hosts["cp2"], *joining(founded)[:2])
     assert "the cluster at this URL is not the recovered cluster" in refused(
         hosts["cp2"], *joining(founded)[:3], "1234"
     )
@@ -85,7 +85,7 @@ def everything_lost(hosts: Hosts, snapshot: Path) -> None:
         hosts.power_on(name)
         killed(hosts[name], *joining(founded), after='"step":"add"' if name == "cp2" else '"step":"exchange"')
         if name == "cp2":  # the cluster has taken it in: there is no way back for this host alone
-            assert "finish the recovery: `backstay recover --resume`" in refused(hosts[name], "--rollback")
+            assert "finish the recovery with `backstay recover --resume`" in refused(hosts[name], "--rollback")
         joined = recover(hosts[name], "--resume")
         sys.stdout.write(
             f"{name}: voter after {joined['seconds_to_voter']} s, ready after {joined['seconds_to_ready']} s\n"
@@ -111,7 +111,7 @@ def test_a_host_whose_recovery_was_overtaken_joins_the_other_cluster(newest_peer
         vote = recover(hosts["cp2"], "--stand-by", "--for", "cp1", "--cluster-name", "cp2")["survivor"]
         killed(first, "--from", first.data, "--seen", vote, after='"step":"restore"')
         founded = recover(third, "--from", third.data, "--gone", "cp1", "--gone", "cp2")
-        assert "run `sudo backstay recover --stand-by` here, and join that cluster" in refused(first, "--resume")
+        assert "run `sudo backstay recover --stand-by` here and join that cluster" in refused(first, "--resume")
         assert "--stand-by" in refused(first, "--rollback")
         recover(first, "--stand-by")
         recover(first, *joining(founded))
@@ -224,7 +224,7 @@ def test_a_member_that_did_not_get_all_data_never_votes(
         hosts.power_on("cp3")
         with hosts["cp1"].client() as client:
             assert wait_until(lambda: accepts(client, b"/later"), SystemClock(), timeout=60)
-        assert "cp3 did not get all data" in refused(hosts["cp3"], "--join", hosts["cp1"].endpoint)
+        assert "cp3 did not receive all of the cluster's data" in refused(hosts["cp3"], "--join", hosts["cp1"].endpoint)
         assert '"msg":"promote member"' not in (hosts["cp1"].root / "etcd.log").read_text()
 
 
@@ -255,7 +255,7 @@ def test_a_host_that_the_snapshot_does_not_list_joins_and_prevents_a_rollback(
         founded = recover(first, "--from", snapshot, "--seen", vote, "--seen", line, "--cluster-name", "cp1")
         assert founded["next_hosts"] == ["cp2", "cp3"]
         recover(third, *joining(founded))
-        assert "the recovered cluster runs on another host" in refused(first, "--rollback")
+        assert "the recovered cluster is running on another host" in refused(first, "--rollback")
 
 
 def test_a_founder_does_not_take_the_hosts_that_were_to_join_for_former_members(
@@ -277,7 +277,7 @@ def test_a_founder_does_not_take_the_hosts_that_were_to_join_for_former_members(
         hosts.power_on("cp1", "cp3")
         third.wait_ready()
         words = ("--from", alone, "--state-dir", tmp_path / "state", "--cluster-name", "cp1")
-        assert "etcd runs again on cp3" in refused(first, *words)
+        assert "etcd is running again on cp3" in refused(first, *words)
         line = recover(third, "--stand-by", "--for", "cp1", "--cluster-name", "cp3")["survivor"]
         founded = recover(first, *words, "--seen", line)
         recover(third, *joining(founded))

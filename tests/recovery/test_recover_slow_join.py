@@ -208,5 +208,5 @@ def test_only_a_manifest_with_probes_is_changed_for_the_time_of_the_copy(newest_
     lent = without_probes(add_probes(plane))
     assert lent.startswith(MARK)
     assert "Probe" not in lent.removeprefix(MARK)
-    with pytest.raises(ValueError, match="not the manifest"):
+    with pytest.raises(ValueError, match="not a pod manifest"):
         without_probes("kind: Pod")

@@ -82,7 +82,7 @@ def test_a_damaged_database_is_replaced_without_any_etcd_program(newest_peer: Pe
         report = recover(plane.root, snapshot, None)
         plane.wait_ready()
         assert report.proof == "offline"
-        assert "without starting an etcd program" in report.notes[0]
+        assert "without starting etcd on a copy" in report.notes[0]
         assert report.loss.why_unknown
         assert report.loss.old_directory == report.kept[0]
         # The one that serves was asked all the same.
@@ -116,7 +116,7 @@ def test_a_healthy_cluster_is_recovered_only_when_its_name_is_typed(newest_peer:
                 recover(plane.root, snapshot, None, typed=typed)
             assert isinstance(refused.value, errors.ClusterHealthy)
             assert f"--cluster-name {MEMBER_NAME}" in refused.value.next_step
-        with pytest.raises(BackstayError, match="no member except this host"):
+        with pytest.raises(BackstayError, match="this host is the only member"):
             gather_join(JoinOptions(plane.endpoint), LocalHost(plane.root), SystemClock(), SilentProgress())
         assert not plane.path(DIRECTORY).exists()
         report = recover(plane.root, snapshot, newest_peer, typed=MEMBER_NAME)

@@ -54,7 +54,7 @@ def test_no_acknowledged_write_is_lost_with_a_destroyed_database(
         acknowledged |= write(plane, "saved", 20)
         assert host.run("backup", "near") == 0, host.err
         assert host.run("recover", "--yes") == errors.ClusterHealthy.kind.exit_status
-        assert "there is nothing to recover" in host.err
+        assert "nothing to recover" in host.err
         acknowledged |= write(plane, "late", 300)
         plane.kubelet.pause()
         plane.kubelet.kill_all()
@@ -62,7 +62,7 @@ def test_no_acknowledged_write_is_lost_with_a_destroyed_database(
         plane.kubelet.go_on()  # which starts etcd again and again, in vain
 
         assert host.run("recover", "--yes") == 0, host.err
-        assert "(near), and etcd's log since then" in host.out
+        assert "(near) plus later writes from etcd's WAL" in host.out
         assert "Lost: nothing." in host.out
         assert "Now:" not in host.out, "nothing is lost, and the cluster is backed up"
         assert served(plane) == acknowledged
@@ -100,7 +100,7 @@ def test_a_second_recovery_neither_undoes_the_first_nor_repeats_its_revisions(
         shutil.rmtree(plane.data / "member")
 
         problems = [row["problem"] for row in host.plan()["sources"]]
-        assert sum("went back to an earlier state" in problem for problem in problems) == 2, problems
+        assert sum("restored an earlier state" in problem for problem in problems) == 2, problems
         plane.kubelet.go_on()
         assert host.run("recover", "--yes", "--cluster-name", MEMBER_NAME) == 0, host.err
         assert served(plane) == wanted
@@ -239,7 +239,7 @@ def test_the_member_with_the_longest_log_rolls_the_backup_forward(newest_peer: P
         # Two whole logs are a majority. But after an election, the log of cp1 does not prove that it belongs to this history.
         has_one_term = parse_survivor(behind).log.last.term == parse_survivor(ahead).log.last.term
         assert report["lost_nothing"] is has_one_term
-        assert ("only the logs of 1 of 3 members" in report["loss"]["why_unknown"]) is not has_one_term
+        assert ("the Raft logs of only 1 of 3 members" in report["loss"]["why_unknown"]) is not has_one_term
         assert report["next_hosts"] == ["cp1", "cp3"]
         assert served(hosts["cp2"]) == acknowledged
 

@@ -155,7 +155,7 @@ def test_a_store_whose_working_directory_is_deleted_is_saved_before_it_is_stoppe
     workstation.start(f"cd work && backstay serve --listen-client-urls {url}")
     workstation.type(f"backstay put color unsaved --endpoints {url}")
     shutil.rmtree(workstation.home / "work")
-    assert "first save" in workstation.type(f"backstay doctor --endpoints {url}", 4)
+    assert "Back it up first" in workstation.type(f"backstay doctor --endpoints {url}", 4)
 
 
 def test_resume_and_rollback_count_the_writes_that_are_only_in_the_log(
@@ -252,4 +252,4 @@ def test_force_new_cluster_is_to_be_removed_from_the_command_line(workstation: W
     workstation.stop()
     workstation.start(f"{store.command} --force-new-cluster")
     workstation.type("backstay recover --at latest --plan", REFUSED)
-    assert "remove --force-new-cluster from the command line" in " ".join(workstation.said.split())
+    assert "remove --force-new-cluster from etcd's command line" in " ".join(workstation.said.split())

@@ -31,8 +31,8 @@ KILLS = (
     'etcd-1:steps.stand_by"',
     'etcd-2:"request": "stop"',
     'etcd-0:steps.bootstrap"',
-    "etcd-0:drill with",
-    "etcd-0:asking the other hosts",
+    "etcd-0:running a restore test with",
+    "etcd-0:querying the other hosts",
     'etcd-0:"request": "start"',
     'etcd-1:steps.join"',
     "etcd-1:adding this member",
@@ -85,9 +85,9 @@ def test_a_single_pod_is_recovered_once_nothing_interferes(pods: SimulatedStatef
     pods.container["lifecycle"] = {"preStop": {"exec": {"command": ["sh", "-c", "rm -rf /volume/data/*"]}}}
     _, error = pods.run("recover", "--yes")
     assert all(
-        word in error["why"] for word in ("Milvus", "Argo CD", "ETCD_DISASTER_RECOVERY", "delete the claims", "preStop")
+        word in error["why"] for word in ("Milvus", "Argo CD", "ETCD_DISASTER_RECOVERY", "delete the PVCs", "preStop")
     )
-    assert "Do not switch off the chart's disasterRecovery.enabled" in error["next"]
+    assert "Do not turn off disasterRecovery.enabled in the chart" in error["next"]
     assert (pods.changes, pods.jobs) == ([], set())
 
     del pods.spec["persistentVolumeClaimRetentionPolicy"], pods.container["env"][-1], pods.container["lifecycle"]
@@ -177,7 +177,7 @@ def test_a_pod_that_does_not_start_shows_the_last_error_of_etcd(pods: SimulatedS
         damage(pods, 0)
         pods.container["env"].append({"name": "ETCD_AUTO_COMPACTION_MODE", "value": "weekly"})
     status, error = pods.run("recover", "--yes")
-    assert (status != 0, "etcd's last error" in error["why"], "weekly" in error["why"]) == (True, True, True), error
+    assert (status != 0, "last etcd error" in error["why"], "weekly" in error["why"]) == (True, True, True), error
     pods.container["env"].pop()
     assert pods.on_a_terminal("recover", "--resume", "--yes") == 0
     assert pods.on_a_terminal("doctor", "--only", "quota") == 0
@@ -301,7 +301,7 @@ def test_the_plan_names_a_claim_with_backups_that_no_job_can_mount(pods: Simulat
     }
     with pods.crashed():
         damage(pods, 0)
-    assert "backups-0 were not read" in str(pods.run("recover", "--dry-run")[1])
+    assert "backups-0 was not read" in str(pods.run("recover", "--dry-run")[1])
 
 
 def test_a_join_that_fills_the_quota_again_clears_its_alarm(tmp_path: Path) -> None:

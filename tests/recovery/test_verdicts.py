@@ -342,13 +342,13 @@ def test_an_answer_does_not_cover_a_majority_that_has_gone_back_during_the_quest
     write(hosts["cp3"], "only-on-cp3")
     halt(hosts["cp3"])
     with ssh.laptop.start("recover") as command:
-        assert any("joins, and copies the data" in line for line in command.stderr)
+        assert any("joins and replicates data" in line for line in command.stderr)
         hosts.power_cut()
         put_back(disks)
         hosts.power_on("cp1", "cp2")
         write(hosts["cp1"])
         _, said = command.communicate("y\n")
-    assert "the data of cp1, cp2 is no longer what the plan has shown" in " ".join(said.split())
+    assert "the data on cp1, cp2 no longer matches the plan" in " ".join(said.split())
     assert_no_data_was_replaced(hosts)
 
 
@@ -454,7 +454,7 @@ def test_standing_by_warns_of_emptied_members_even_if_it_is_quiet(
 ) -> None:
     def is_warned() -> bool:
         assert OnHost(hosts["cp1"]).run("recover", "--stand-by", "--for", "cp1", "--plan").status == 0
-        return "last running member with data" in " ".join(capsys.readouterr().out.split())
+        return "last running member that still has data" in " ".join(capsys.readouterr().out.split())
 
     assert not is_warned()
     for name in ("cp2", "cp3"):
@@ -494,10 +494,10 @@ def test_an_api_server_that_is_not_ready_is_no_healthy_cluster(hosts: Hosts, ssh
     cp1.write_manifest(API_SERVER, [*cp1.commands()[API_SERVER], "--etcd-cafile=/nowhere"])
     for way in (OnHost(cp1), ssh):
         refusal = way.run("recover", "--plan")
-        assert (refusal.code, "API server of cp1 is not ready" in refusal.data["what"]) == ("cluster-healthy", True)
+        assert (refusal.code, "API server on cp1 is not ready" in refusal.data["what"]) == ("cluster-healthy", True)
     damage(hosts, "cp2")
     report = ssh.run("recover", "--yes")
-    assert (report.status, report.data["problem"]) == (4, "the API server of cp1 is not ready")
+    assert (report.status, report.data["problem"]) == (4, "the API server on cp1 is not ready")
     assert ssh.doctor()["cause"] != "none"
 
 

@@ -45,7 +45,7 @@ def assert_named(plane: ControlPlane, backup: Path) -> None:
     status, said, _ = command(plane, "doctor", "-o", "json", "--skip", "backups,space,clock")
     assert status != 0
     assert json.loads(said)["cause"] == "certificate-expired"
-    assert "the private key of the CA is not beside" in said, "this host has neither that key nor kubeadm"
+    assert "the CA private key is not in the same directory as" in said, "this host has neither that key nor kubeadm"
     assert "expired on" in refused(plane, "--from", backup, "--cluster-name", plane.name)
     assert "expired on" in refused(plane, "--join", plane.endpoint, "--cluster-name", plane.name)
 

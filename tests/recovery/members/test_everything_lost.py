@@ -37,7 +37,7 @@ def test_the_first_host_had_bootstrapped_an_empty_store(hosts: Hosts, backup: Pa
     hosts.power_on("cp1")
     first.wait_ready()
     lost = ("--from", backup, "--gone", "cp2", "--gone", "cp3")
-    assert "etcd created it after the disk had been emptied" in refused(first, *lost)
+    assert "etcd created this cluster after the disk was wiped" in refused(first, *lost)
     founded = recover(first, *lost, "--cluster-name", "cp1")
     assert founded["next_hosts"] == []  # they are not expected, but may still join
     hosts.join_all(founded, "cp2", "cp3")
@@ -47,7 +47,7 @@ def test_members_that_still_run_end_and_serve_no_old_data(hosts: Hosts, backup: 
     """cp2 and cp3 have a majority, and go on while cp1 is taken back to the backup."""
     with hosts["cp2"].client() as client:
         client.kv.put(OLD, b"1")
-    assert "the cluster still works on" in refused(hosts["cp1"], "--from", backup)
+    assert "cluster is still available on" in refused(hosts["cp1"], "--from", backup)
     before = {name: removals(hosts[name]) for name in ("cp2", "cp3")}
     founded = recover(hosts["cp1"], "--from", backup, "--cluster-name", "cp1")
     served = time.monotonic()
@@ -87,7 +87,7 @@ def test_all_hosts_roll_back_to_before_the_recovery(hosts: Hosts, backup: Path) 
     founded = recover(hosts["cp1"], "--from", backup, "--gone", "cp2", "--gone", "cp3")
     hosts.join_all(founded, "cp2", "cp3")
     assert not reads_old(hosts["cp1"])
-    assert "the recovered cluster runs on another host" in refused(hosts["cp2"], "--rollback")
+    assert "the recovered cluster is running on another host" in refused(hosts["cp2"], "--rollback")
     for plane in hosts:
         recover(plane, "--stand-by")
     for plane in hosts:
@@ -118,12 +118,12 @@ def test_a_host_that_had_lost_its_disk_goes_back_with_the_others(hosts: Hosts, b
     back = go_back(first)
     go_back(others[0])
     assert "`backstay recover --resume`" in refused(others[1], "--rollback"), "that would undo its earlier join"
-    assert "this host has to wait for cp1" in refused(others[1], "--resume")
+    assert "this host must wait for cp1" in refused(others[1], "--resume")
     answer = recover(first, "--look")["survivor"]
     recover(others[1], "--resume", "--seen", answer)  # it has not joined since: its data is from before
     for plane in others:
         plane.wait_ready()
-    assert "etcd cannot start yet" in back["notes"][0]
+    assert "etcd cannot start on it yet" in back["notes"][0]
     with quickly(first) as client:
         assert not accepts(client, b"into an empty cluster")
     recover(first, "--join", others[0].endpoint)

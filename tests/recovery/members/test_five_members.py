@@ -36,7 +36,7 @@ def test_three_of_five_are_lost(hosts: Hosts, tell: Report) -> None:
     seen = {name: recover(hosts[name], "--stand-by")["survivor"] for name in ("cp1", "cp2")}
     assert parse_survivor(seen["cp1"]).log.last > parse_survivor(seen["cp2"]).log.last
     lost = gone(["cp3", "cp4", "cp5"])
-    assert "is newer than the data that you want to recover" in refused(
+    assert "is newer than the recovery source" in refused(
         hosts["cp2"], "--from", hosts["cp2"].data, *lost, "--seen", seen["cp1"]
     )
     founded = recover(hosts["cp1"], "--from", hosts["cp1"].data, *lost, "--seen", seen["cp2"])

@@ -131,7 +131,7 @@ def test_a_member_leaves_and_returns(hosts: Hosts) -> None:
     assert '"cause":"member-removed"' in command(plane, "doctor", "-o", "json", "--skip", "backups,space,clock")[1]
     recover(plane, "--join", hosts["cp3"].endpoint)
     left_here = recover(plane, "--leave", "cp2")
-    assert "was removed from its cluster for good" in refused(plane, "--resume")
+    assert "was permanently removed from its cluster" in refused(plane, "--resume")
     assert parse_survivor(left_here["survivor"]).is_whole
     recover(plane, "--join", hosts["cp3"].endpoint)
     hosts.wait_ready()
@@ -144,7 +144,7 @@ def test_all_but_one_leave_and_return(hosts: Hosts) -> None:
     assert recover(stays, "--leave", "cp1")["remaining"] != ["cp2"]
     others[1].kubelet.pause()
     others[1].kubelet.kill_all()
-    assert "create a new cluster from the data of this host" in refused(stays, "--leave", "cp3")
+    assert "create a new cluster from this host's data" in refused(stays, "--leave", "cp3")
     others[1].kubelet.go_on()
     others[1].wait_ready()
     recover(others[1], "--leave", "cp3")

@@ -79,9 +79,7 @@ def test_the_longest_log_is_not_the_best(hosts: Hosts, tell: Report) -> None:
     chosen, last = sorted(others, key=lambda name: survivors[name].log.last, reverse=True)
     assert survivors[leader].log.last.index > survivors[chosen].log.last.index, "the leader's log is the longest"
     lines = {name: [word for other in NAMES if other != name for word in ("--seen", seen[other])] for name in NAMES}
-    assert "is newer than the data that you want to recover" in refused(
-        hosts[leader], "--from", hosts[leader].data, *lines[leader]
-    )
+    assert "is newer than the recovery source" in refused(hosts[leader], "--from", hosts[leader].data, *lines[leader])
     for name in (leader, last):
         vote = recover(hosts[name], "--stand-by", "--for", chosen)["survivor"]
     recover(hosts[chosen], "--stand-by", "--for", chosen)  # or its kubelet would start etcd on this directory
@@ -104,9 +102,7 @@ def test_the_last_member_waits_for_a_majority_that_is_lost(hosts: Hosts) -> None
     everybody = ",".join(f"{plane.name}={plane.peer_url}" for plane in hosts)
     for name in others:  # as kubeadm writes it: a host with a sealed manifest and no data cannot name the next host
         hosts[name].write_manifest("etcd", hosts[name].etcd_command(initial_cluster=everybody))
-    assert "stop the control plane of this host with `sudo backstay recover --stand-by --for" in refused(
-        first, "--from", first.data
-    )
+    assert "stop the control plane with `sudo backstay recover --stand-by --for" in refused(first, "--from", first.data)
     line = recover(first, "--look")["survivor"]
     assert asked(first, line).startswith("sudo backstay recover --stand-by")
     line = recover(first, "--stand-by")["survivor"]

@@ -25,10 +25,10 @@ def test_unsafe_recoveries_are_refused_and_change_nothing(hosts: Hosts, backup: 
         refused(first, "--from", backup, "--gone", "cp2", "--gone", "cp3", "--seen", better),
     ]
     wanted = [
-        "the cluster still works on",
+        "cluster is still available on",
         "is healthy",
         "is not the recovered cluster",
-        "the recovered cluster runs on another host",
+        "the recovered cluster is running on another host",
     ]
     for sentence, words in zip(said, wanted, strict=False):
         assert words in sentence
