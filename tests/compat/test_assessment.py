@@ -79,7 +79,7 @@ def test_an_overwritten_key_shows_everywhere_until_it_is_back(host: AssessedHost
         write_keys(host, OVERWRITTEN)
         assert host.run("run", "--once", "--metrics-file", metrics) == 3, "the changed key makes a backup due"
         assert host.answers("readable") == ["no", "no"]
-        assert ["could not read 3 Secrets" in alert["text"] for alert in alerts] == [True]
+        assert [bool(re.search(r"3 Secrets.* would be unreadable", alert["text"])) for alert in alerts] == [True]
         assert "backup-unreadable" in metrics.read_text()
         for place in (host.near, host.files):
             assert "backup-unreadable" in host.warnings(place, "--state-dir", tmp_path / "laptop")

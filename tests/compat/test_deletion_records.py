@@ -264,7 +264,7 @@ def test_status_names_only_a_state_that_is_still_there(hosts: TimerHosts, cluste
     hosts.must("run", "--now")
     (extra,) = hosts.backups(extra=True)
     hosts.must("delete", extra["id"], "--yes")
-    assert "kept until" not in hosts.must("status") and hosts.listed()[0]["kept_until"] is None
+    assert "can be restored until" not in hosts.must("status") and hosts.listed()[0]["kept_until"] is None
 
 
 @pytest.mark.extended

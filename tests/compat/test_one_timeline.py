@@ -264,7 +264,7 @@ def test_a_restore_names_the_deletions_before_its_state_until_they_are_back(
     story.cluster.create("pay", 3)
     story.tick()
     said = story.hosts.type("restore", "--to", "b.db")
-    assert (said.status, "lack" in said.err) == (0, False), said
+    assert (said.status, "does not contain" in said.err) == (0, False), said
 
 
 @pytest.mark.extended

@@ -23,7 +23,7 @@ pytestmark = pytest.mark.slow
 
 TWO = ("cp1", "cp2")
 SILENCE = ("silence", "--for", "2h", "--reason", "upgrade")
-OUTAGE = "The cluster etcd needs attention"
+OUTAGE = "etcd health check failed for cluster etcd"
 
 
 @pytest.fixture

@@ -144,7 +144,7 @@ def test_a_missing_share_puts_nothing_at_risk_while_etcd_does_not_change(day: Da
     for _ in range(3):
         day.hosts.wait(minutes=40)
         day.hosts.type(*day.hosts.command_of_timer("cp1"))
-    assert not any("not saved" in alert["text"] for alert in day.hosts.alerts)
+    assert not any("not being archived" in alert["text"] for alert in day.hosts.alerts)
 
 
 def test_a_time_between_two_runs_gives_the_run_before_it_and_says_so(day: Day) -> None:

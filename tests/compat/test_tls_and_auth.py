@@ -163,7 +163,10 @@ CASES: dict[str, tuple[list[str], ErrorKind, str, int]] = {
         ["--cacert", "{other_ca}", "--cert", "{client}", "--key", "{client_key}"],
         errors.EndpointTls.kind, "is not signed by the CA in", 5,
     ),
-    "no CA": (["--cert", "{client}", "--key", "{client_key}"], errors.EndpointTls.kind, "signed by a CA that this machine trusts", 5),
+    "no CA": (
+        ["--cert", "{client}", "--key", "{client_key}"],
+        errors.EndpointTls.kind, "signed by a CA that this machine trusts", 5,
+    ),
     "stranger": (
         ["--cacert", "{ca}", "--cert", "{stranger}", "--key", "{stranger_key}"],
         errors.EndpointTls.kind, "rejected the client certificate", 5,

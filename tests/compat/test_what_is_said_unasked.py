@@ -431,7 +431,7 @@ def test_an_etcd_that_goes_back_to_a_state_after_the_last_backup_is_not_ok(
         story.hosts.type("backup")
 
     alerts = story.live(6)
-    assert ["etcd went back" in alert for alert in alerts if "has lost data" in alert] == [True], alerts
+    assert ["etcd was rolled back" in alert for alert in alerts if "Data loss detected" in alert] == [True], alerts
     assert keys_of_the_advised_state(story, "before.db") == 40
 
 
@@ -449,7 +449,7 @@ def test_every_host_reports_lost_changes_whichever_makes_the_next_backup(
         for host in THREE:
             hosts.type("run", "--once", host=host)
         hosts.wait(minutes=2)
-    assert all("etcd went back" in story.status(host) for host in THREE)
+    assert all("etcd was rolled back" in story.status(host) for host in THREE)
     assert keys_of_the_advised_state(story, "before.db") == 40
 
     for host in THREE * 2:
@@ -488,7 +488,7 @@ def test_lost_changes_are_kept_and_reported_until_a_person_gives_them_up(story: 
     story.know(has_lost_data=None)
     story.hosts.must("backup")
     story.live(4)
-    assert "went back" not in story.status()
+    assert not re.search(r"rolled back|has reverted", story.status())
 
 
 # --- the promise of its time ---
@@ -564,7 +564,7 @@ def test_an_alert_does_not_repeat_the_usual_files(story: Story, monkeypatch: pyt
 def planted_sentences(now: datetime) -> dict[str, tuple[Speaker, str]]:
     """Each is false in the story below: etcd on cp1 was emptied and is dead now, cp2 serves, and `shop` was deleted."""
     hour_ago = f"{now - timedelta(hours=1):%H:%M}"
-    loss = "WARNING: etcd was emptied or restored between 01:00 and 01:02 UTC."
+    loss = "WARNING: etcd was wiped or restored between 01:00 and 01:02 UTC."
     return {
         "`OK`": (Speaker.STATUS, "OK: the last backup is 3 min old."),
         "`No problems found`": (Speaker.DOCTOR, "OK:    No problems found."),

@@ -90,7 +90,14 @@ def stopped(host: Host) -> Host:
 def assert_not_read(status: int, said: str, cause: str) -> None:
     assert status != 0, said
     assert re.search(cause, said.lower()), said
-    assert not [claim for claim in ("up to date", "there is no backup", "No problems found") if claim in said]
+    claims = (
+        "up to date",
+        "no backups exist",
+        "does not contain any backups",
+        "there is no backup",
+        "No problems found",
+    )
+    assert not [claim for claim in claims if claim in said]
 
 
 @pytest.mark.extended(after=14)
