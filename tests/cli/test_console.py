@@ -83,7 +83,7 @@ def test_a_key_opens_backups_and_downloads_and_appears_on_no_page(cli: Repositor
         finally:
             process.send_signal(signal.SIGTERM)
         assert process.wait(60) == 0
-    assert "1 backup" in pages[0] or "not verified yet" in pages[0]
+    assert "1 backup" in pages[0] or "not been verified yet" in pages[0]
     assert json.loads(pages[2])[0]["key"] == "/settings/limit"
     assert not [page for page in pages if secret in page]
 

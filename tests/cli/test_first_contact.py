@@ -54,7 +54,7 @@ def test_status_names_the_keys_until_they_have_left_the_host(cli: RepositoryCli)
     for name in ("operator.key", "recovery-near.txt"):
         Path(name).unlink()
     assert cli.run("status") == status
-    assert "another machine" not in cli.out
+    assert "move off this host" not in cli.out
 
 
 def test_the_words_of_other_stores_lead_to_put_and_del(cli: RepositoryCli) -> None:

@@ -39,7 +39,7 @@ def test_a_program_for_alerts_is_named_if_pods_may_lack_it(tmp_path: Path, capsy
     for alert, is_named in (("/usr/local/bin/page --urgent", True), ("ops@example.org", False)):
         file.write_text(f'alert = "{alert}"\n{text}')
         assert run(["deploy", "cronjob", "--config", str(file)], {}) == 0
-        assert ("the program `/usr/local/bin/page`" in capsys.readouterr().err) is is_named
+        assert ("the executable `/usr/local/bin/page`" in capsys.readouterr().err) is is_named
 
 
 @pytest.mark.parametrize("line", ['every = "0 5,17 * * *"', 'every = "20 2 * * 0"', 'schedule = "6h"'])

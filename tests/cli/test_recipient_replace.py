@@ -68,7 +68,7 @@ def test_the_new_keys_open_all_backups_and_the_old_ones_open_and_grant_nothing(
         assert copies.readable(copies.new_kit, name) == copies.readable(copies.new_key, name) == [True] * 3
         assert copies.readable(copies.kit, name) == copies.readable(copies.key, name) == [False] * 3
     refused = copies.hosts.type("admit", "--root-key", copies.kit, host="former")
-    assert (refused.status, "was replaced" in refused.err) == (7, True)
+    assert (refused.status, "has been replaced" in refused.err) == (7, True)
     copies.hosts.must("admit", "--root-key", copies.new_kit, "--writer", "cp2", host="cp2")
     copies.night("cp2")
     for name in COPIES:

@@ -59,7 +59,7 @@ def test_the_plan_is_printed_and_nothing_is_changed(
     before = sorted(node.root.rglob("*"))
     assert recover(node.root, "--from", snapshot, "--plan") == 0
     short = capsys.readouterr().out
-    assert ("SECONDS" in short, "-v shows the steps" in short) == (False, True)
+    assert ("SECONDS" in short, "Use -v to show the steps" in short) == (False, True)
     assert recover(node.root, snapshot, "--plan", "-v") == 0
     out = capsys.readouterr().out
     assert out.startswith("Plan (nothing was changed)\n")

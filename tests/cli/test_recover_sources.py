@@ -242,7 +242,7 @@ def test_a_chosen_directory_does_not_lose_nothing_while_a_backup_has_other_data(
     host.has_directory("used")
     assert host.run("recover", "--yes") == errors.SourceUnclear.kind.exit_status
     plan = host.plan("--from", host.data)
-    assert "has other data" in plan["why_incomplete"]
+    assert "has different data" in plan["why_incomplete"]
     assert plan["missing_keys"] == ORDERS + 10
 
 
@@ -326,7 +326,7 @@ def test_a_repository_gives_its_last_backup_before_the_empty_cluster(host: Host)
     host.has_directory("empty")
     for words in ((), ("--from", host.near, "-i", host.kit)):
         assert host.plan(*words)["revision_before"] == host.past.revisions["last.db"]
-    assert ["empty cluster" in problem for problem in problems(host.plan("--from", "near")).values()] == [True]
+    assert ["the cluster is empty" in problem for problem in problems(host.plan("--from", "near")).values()] == [True]
     assert host.plan("--from", "near@latest")["revision_before"] == host.past.revisions["empty.db"]
     host.has_directory("crashed", is_damaged=True)
     plan = host.plan()

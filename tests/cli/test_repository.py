@@ -399,7 +399,7 @@ def test_another_host_is_admitted_by_the_root_key_and_by_nothing_else(cli: Repos
 def test_a_world_readable_identity_gets_a_warning(cli: RepositoryCli) -> None:
     cli.found()
     assert cli.run("list", cli.place, "-i", cli.key) == 0
-    assert "everybody" not in cli.err
+    assert "readable by all users" not in cli.err
     cli.key.chmod(0o644)
     assert cli.run("list", cli.place, "-i", cli.key) == 0
     assert f"`{cli.key}`; set the file permissions to 0600" in cli.err

@@ -119,7 +119,7 @@ def test_kept_backups_stay_restorable_after_merge_and_sweep(cli: RepositoryCli) 
     assert [each["id"] for each in cli.json("list", cli.place)] == kept
     assert cli.run("verify", cli.place, "-i", cli.key, "--all", "--level", "rebuilt") == 0, cli.out
     assert cli.run("check", cli.place) == 0
-    assert "unused" not in cli.out
+    assert "unused" not in cli.out and "unreferenced files" not in cli.out
     assert cli.json("list", cli.place, "--expired") == []
 
 

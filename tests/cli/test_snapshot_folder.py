@@ -209,7 +209,7 @@ def test_files_that_have_the_date_of_one_folder_are_ordered_by_revision(cli: Rep
     for day, ending in enumerate((".2", ".1", ""), 1):
         cron.save(day, f"incident-2024-12-20/snapshot.db{ending}")
     assert day_read(cli, cron.folder) == 3
-    assert "restored" not in cli.err
+    assert "restored or wiped" not in cli.err and "probably restored" not in cli.err
 
 
 def test_a_failed_run_is_known_by_the_name_of_its_file(cli: RepositoryCli, cron: Cron) -> None:
