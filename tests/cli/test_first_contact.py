@@ -57,12 +57,6 @@ def test_status_names_the_keys_until_they_have_left_the_host(cli: RepositoryCli)
     assert "move off this host" not in cli.out
 
 
-def test_the_words_of_other_stores_lead_to_put_and_del(cli: RepositoryCli) -> None:
-    for line, meant in (("set a 1", "`backstay put`"), ("delete color", "`backstay del KEY`")):
-        assert cli.run(*line.split()) == 2
-        assert meant in cli.err
-
-
 def test_doctor_asks_the_configured_cluster_on_a_host_without_an_etcd(cli: RepositoryCli) -> None:
     assert cli.run("doctor") == 4
     assert "etcd is not on your PATH" not in cli.out

@@ -18,7 +18,7 @@ from tests.support.harness import peers
 
 ORDERS = 10
 """The number of keys that only the archive contains after the revert."""
-LOST = "The cluster etcd has lost data"
+LOST = "Data loss detected in cluster etcd"
 
 
 class RevertedEtcd:
