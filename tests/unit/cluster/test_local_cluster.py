@@ -125,6 +125,6 @@ def test_the_newest_cached_etcd_comes_first(tmp_path: Path) -> None:
 def test_a_status_says_what_is_missing(tmp_path: Path) -> None:
     """etcd 3.7 shows its status to users only."""
     silent = ClusterStatus("tried", str(tmp_path), False, False, "", (), (), {})
-    assert "does not serve" in status_text(silent)
+    assert "the cluster is unavailable" in status_text(silent)
     refused = replace(silent, wants_user=True)
-    assert "add --user" in status_text(refused) and "does not serve" not in status_text(refused)
+    assert "add --user" in status_text(refused) and "the cluster is unavailable" not in status_text(refused)

@@ -26,7 +26,7 @@ def answers(text: str) -> str:
         (TIER + "keep = 0", 'such as "30d"'),
         (TIER + 'keep = "forever"', '"10y"'),
         (TIER + 'schedule = "6h"', 'every = "6h"'),
-        (TIER + 'schedule = "0 0 2 * * *"', "write `0 2 * * *`"),
+        (TIER + 'schedule = "0 0 2 * * *"', "use `0 2 * * *`"),
         (TIER + 'schedule = "0 0 30 2 *"', "does not occur in any of the specified months"),
         (TIER + 'schedule = "CRON_TZ=Asia/Tokyo 0 2 * * *"', 'timezone = "Asia/Tokyo"'),
         (TIER + 'schedule = "02:00"\nevery = "1d"', "remove one of the two"),

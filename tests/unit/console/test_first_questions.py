@@ -58,7 +58,7 @@ def name_of(console: ConsoleClient) -> str:
 
 def test_a_deleted_key_is_found_by_its_name(console: ConsoleClient) -> None:
     said = text_of(console.get(f"/{name_of(console)}/keys?q=worker").body)
-    assert "0 keys, and 1 deleted one with worker in the name" in said
+    assert "0 keys and 1 deleted key with worker in the name" in said
     assert "keys" in said.partition("Equivalent command")[2]
     assert "--deleted" in said.partition("Equivalent command")[2]
 
@@ -106,7 +106,7 @@ def test_a_backup_that_failed_its_last_verification_is_not_called_verified(tmp_p
     assert contents(site, site.datasets["shop"], "")["failed"] == {found[2].id}
     with served(site) as console:
         page = text_of(console.get("/shop").body)
-    assert page.count("! damaged") == 1
+    assert page.count("! corrupt") == 1
 
 
 def test_a_proof_has_its_date(tmp_path: Path) -> None:

@@ -112,7 +112,7 @@ def test_a_search_stays_in_its_namespace_and_offers_only_kinds_with_matches(cons
 
 
 def test_keys_beside_the_objects_are_found(console: ConsoleClient) -> None:
-    assert "40 keys below /calico/" in follow(console, "/k.db/objects?q=/calico/")
+    assert "40 keys under /calico/" in follow(console, "/k.db/objects?q=/calico/")
     assert link(
         console, "/k.db/objects?q=block7", "This text also appears in the names of keys that are not Kubernetes objects"
     )

@@ -243,7 +243,7 @@ def test_a_maintainer_without_room_for_its_drill_warns_and_does_the_rest(
     host.replace("backups.agent.maintainer.wants_rebuild", lambda *_: True)
     host.replace("daemon.base_run._drill_with", lambda *_: mock.Mock(side_effect=errors.TargetFull("no room")))
     assert host.run("--identity", host.root / "key") == errors.ExitStatus.WARNINGS
-    assert "0 deleted, 0 B freed\n    no drill: no room" in capsys.readouterr().out
+    assert "0 deleted, 0 B freed\n    drill not completed: no room" in capsys.readouterr().out
     assert host.problems(MAINTENANCE) == ["target-full"]
 
 

@@ -89,7 +89,7 @@ def test_a_timestamp_names_its_file() -> None:
     of = facts(changed=NOW - timedelta(hours=1), changed_file=Path("/etc/kubernetes/manifests/etcd.yaml"))
     text = cell_of(of, Row.SETTINGS, "control-plane").text
     assert "etcd.yaml last changed 20 Nov 17:30 UTC" in text
-    assert "server.crt expires first" in text
+    assert "next to expire: server.crt" in text
 
 
 @pytest.mark.parametrize("count", [1, 3])

@@ -132,4 +132,4 @@ def test_a_backup_is_not_blamed_for_the_break_of_another_one_in_the_same_place(b
     old = LastBackup(id="a-1", name="a-1", cluster="etcd", location="near", time=INSTALLED, members=(), state=old_state)
     renamed = replace(old, id="b-1", name="b-1", cluster="prod", time=INSTALLED + timedelta(days=1), state=new_state)
     earlier = found(backup, serving(5, 9), remembered=(renamed, old))
-    assert (earlier.source, "revision 30 then" in earlier.why) == ("b-1 in near", True)
+    assert (earlier.source, "revision 30 before" in earlier.why) == ("b-1 in near", True)

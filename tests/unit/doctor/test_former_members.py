@@ -17,7 +17,7 @@ from tests.unit.doctor.healthy import facts, hashed, health, live, member
 
 def test_a_member_that_is_listed_twice_is_the_cause_and_the_advice_ends() -> None:
     said = diagnose_with(checks.ALL, facts(live=live([health()], (member(2), member(9)))))
-    assert (said.cause, said.proof.evidence.endswith("only 2 answers")) == ("member-doubled", True)
+    assert (said.cause, said.proof.evidence.endswith("only 2 is responding")) == ("member-doubled", True)
     assert "doctor" not in said.decision + said.next_command
 
 

@@ -74,7 +74,7 @@ def test_a_late_probe_without_a_silent_mount_blames_no_mount() -> None:
 
 
 def test_work_that_waits_is_given_up_and_other_work_is_finished(server: threading.Event) -> None:
-    assert Probes(0).start("the mount", server.wait).result() == Unknown("the mount", "no answer in time")
+    assert Probes(0).start("the mount", server.wait).result() == Unknown("the mount", "no response before the deadline")
     assert Probes(600).start("seven", lambda: 7).result() == 7
     assert isinstance(Probes(600).start("a file", Path("/nowhere/file").read_bytes).result(), Unknown)
     with pytest.raises(ZeroDivisionError):

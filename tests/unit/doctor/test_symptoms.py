@@ -170,7 +170,9 @@ def test_a_lossy_link_is_not_called_a_firewall() -> None:
 
 
 def test_lost_packets_are_shown_beside_any_cause() -> None:
-    assert "to cp3: 11 of 30 attempts" in screen(replace(TRIGGERS["disk-full"](), lost_connections={"cp3": 11}))
+    assert "to cp3: packet loss in 11 of 30 connection attempts" in screen(
+        replace(TRIGGERS["disk-full"](), lost_connections={"cp3": 11})
+    )
 
 
 def test_the_starts_that_the_metrics_show_before_a_repair_are_no_symptom() -> None:

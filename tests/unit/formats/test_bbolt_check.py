@@ -209,7 +209,7 @@ def test_a_thousand_findings_are_enough() -> None:
     assert len(found) == MAX_FINDINGS + 1
     assert (found[-1].code, found[-1].evidence) == (
         "bbolt-more",
-        f"problems that are not listed: {3000 - 1 - MAX_FINDINGS}",
+        f"additional problems not listed: {3000 - 1 - MAX_FINDINGS}",
     )
 
 

@@ -228,7 +228,7 @@ def test_a_revision_that_is_compacted_is_not_proposed(tmp_path: Path) -> None:
             found = not_found(objects.find("configmaps"), "app", "default", objects)
             hints.append(found.next_step)
         cluster.compact(cluster.revision)
-    assert "--revision 2 shows it" in hints[0]
+    assert "--revision 2 to view it" in hints[0]
     assert "--revision" not in hints[1]
 
 

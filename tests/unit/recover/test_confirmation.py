@@ -150,7 +150,7 @@ def test_two_fresh_lines_without_a_target_host_are_not_called_old() -> None:
     problem = refused(facts(votes=votes))
     assert isinstance(problem, errors.MembersUnaccounted)
     assert "`--stand-by` was run on cp2 without --for" in problem.why
-    assert "only valid for" not in problem.why
+    assert "is valid for only" not in problem.why
 
 
 def test_a_majority_is_offered_only_where_more_than_one_vote_is_missing() -> None:
@@ -293,7 +293,7 @@ def test_a_shorter_log_with_more_revisions_has_another_history() -> None:
 
 
 def test_a_majority_is_not_enough_after_a_standby_without_a_target_host() -> None:
-    assert "more than half of the members" not in refused(facts(voter=Voter("cp1", is_open=True))).next_step
+    assert "a majority of the members" not in refused(facts(voter=Voter("cp1", is_open=True))).next_step
 
 
 @pytest.mark.parametrize("data", ["revision=0 data=damaged log=whole", "revision=11 data=whole"])

@@ -148,7 +148,10 @@ def test_a_damaged_hold_is_reported_and_stops_a_sweep_but_hides_no_break(repo: S
     (hold,) = open_breaks(opened)
     repo.store.put("holds/0123456789abcdef", b"garbage")
     assert open_breaks(opened) == [hold]
-    assert ["cannot be read" in finding.evidence for finding in hold_findings(opened, "near")] == [True, False]
+    assert ["cannot read one of the holds" in finding.evidence for finding in hold_findings(opened, "near")] == [
+        True,
+        False,
+    ]
     with pytest.raises(errors.ObjectDamaged):
         plan_sweep(opened, now=repo.now)
 

@@ -111,7 +111,7 @@ def test_a_file_that_is_not_a_snapshot_is_identified(name: str, tmp_path: Path) 
     with pytest.raises(BackstayError) as raised:
         open_file(tmp_path / name, unpacking=UNPACKING)
     assert what in str(raised.value)
-    assert "another copy" not in raised.value.next_step
+    assert "different copy" not in raised.value.next_step and "another copy" not in raised.value.next_step
 
 
 def test_the_database_of_another_program_is_not_called_damaged(tmp_path: Path) -> None:

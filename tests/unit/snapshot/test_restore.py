@@ -325,7 +325,7 @@ def test_too_little_space_is_reported_before_anything_is_written(
     nearly_full = SimpleNamespace(f_files=0, f_bavail=2, f_frsize=4096, f_blocks=1000)
     monkeypatch.setattr(os, "statvfs", lambda path: nearly_full)
     problem = refused(errors.TargetFull.kind, source, tmp_path)
-    assert " 8.2 kB are free" in problem.why
+    assert " 8.2 kB available" in problem.why
     assert not (tmp_path / "data").exists()
 
 

@@ -336,7 +336,7 @@ def test_a_lease_that_etcd_3_4_may_have_granted_after_a_put_is_not_guessed(tmp_p
     member.ask(Put(b"refused", lease=5), LeaseGrant(60, 5))
     backup = member.backup(tmp_path / "backup.db")
     member.put("late", 2)
-    assert "whether lease 5 existed" in refusal(backup, member.directory(tmp_path / "purged", first=PURGED))
+    assert "whether lease 5 still existed" in refusal(backup, member.directory(tmp_path / "purged", first=PURGED))
     assert rolled(backup, member.directory(tmp_path / "whole"), member).writes == 2
 
 

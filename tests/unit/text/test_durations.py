@@ -30,7 +30,7 @@ def test_an_invalid_duration_is_refused_with_the_right_spelling(text: str) -> No
 
 
 def test_a_capital_m_is_refused_because_it_can_be_minutes_or_months() -> None:
-    with pytest.raises(ValueError, match="write 3min or 3mo"):
+    with pytest.raises(ValueError, match="use 3min or 3mo"):
         read_length("3M")
 
 

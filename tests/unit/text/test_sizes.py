@@ -28,7 +28,7 @@ def test_a_size_is_read_and_written_as_kubernetes_does(text: str, size: int, qua
 @pytest.mark.parametrize(
     ("text", "why"),
     [
-        ("500m", "write 500Mi"),
+        ("500m", "use 500Mi"),
         ("big", "is not a valid size"),
         ("1.0001", "is not"),
         ("-1", "is not a valid size"),

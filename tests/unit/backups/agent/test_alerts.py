@@ -367,4 +367,4 @@ def test_a_suspicion_is_told_once_and_the_next_one_again(tmp_path: Path) -> None
         begin = datetime(2030, 1, 1, tzinfo=UTC)
         told = [alarm.tell(trouble, begin + timedelta(days=2 * day), {}) for day, trouble in enumerate(days)]
     assert told == [True, False, False, True]
-    assert "lost data" not in str(alerts)
+    assert "data loss" not in str(alerts).lower()
