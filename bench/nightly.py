@@ -270,8 +270,7 @@ def main(arguments: list[str]) -> None:
     for size in chosen.sizes:
         rows, checks = measure_store(size * MIB, programs, chosen.runs, list(RUNS)[: 1 if chosen.first_only else None])
         lines += rows
-    method = surroundings.file_system(Path(tempfile.gettempdir()))
-    lines += ["", f"Medians of {chosen.runs} runs; {method}; {surroundings.load()}. {checks}"]
+    lines += ["", f"{surroundings.method(chosen.runs, Path(tempfile.gettempdir()))} {checks}"]
     document = "\n".join(lines)
     print(document)
     if chosen.write:

@@ -232,7 +232,7 @@ def main(arguments: list[str]) -> int:
         "|---|---:|---:|---:|---:|---:|---:|",
     ]
     lines += (line(store, [measure(store, peer, chosen.directory) for _ in range(chosen.runs)]) for store in prepared)
-    method = f"Medians of {chosen.runs} runs; {surroundings.file_system(chosen.directory)}; {surroundings.load()}."
+    method = surroundings.method(chosen.runs, chosen.directory)
     document = "\n".join([*lines, "", f"{method} The kubelet and the API server are simulated."])
     print(document)
     if chosen.write:

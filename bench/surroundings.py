@@ -47,6 +47,15 @@ def load() -> str:
     return f"load average of the last five minutes {os.getloadavg()[1]:.1f}"
 
 
+def method(runs: int, directory: Path) -> str:
+    """Describe how the figures of a table were measured, with files in `directory`."""
+    place = file_system(directory).removeprefix("files ")
+    return (
+        f"Each figure is the median of {runs} runs. The files were {place}, and the five-minute load average was "
+        f"{os.getloadavg()[1]:.1f}."
+    )
+
+
 def _processor() -> str:
     for line in Path("/proc/cpuinfo").read_text().splitlines():
         if line.startswith("model name"):

@@ -10,7 +10,8 @@ LARGEST_REPEATED = 4 << 30
 """Each command runs only once on a larger store."""
 COLUMNS = """Times are medians, measured from process start to exit.
 *Ratio* is backstay's time (*ours*) divided by the other tool's time
-(*theirs*), so a value below 1 means that backstay is faster. In a cell such as "13, 8", the first figure is for backstay.
+(*theirs*), so a value below 1 means that backstay is faster. In a cell such as "13, 8", the first figure is backstay's and
+the second is the other tool's.
 
 *Private* is the peak private memory across all runs. It excludes memory-mapped files, because the kernel can reclaim their pages.
 The two commands run alternately, with their input already in the page cache."""

@@ -103,8 +103,8 @@ def main(arguments: list[str]) -> None:
     parser.add_argument("--write", action="store_true", help="put the results on their page")
     chosen = parser.parse_args(arguments)
     rows = measure_store(chosen.size * MIB, chosen.runs)
-    method = surroundings.file_system(Path(tempfile.gettempdir()))
-    document = "\n".join([INTRODUCTION, *rows, "", f"Medians of {chosen.runs} runs; {method}; {surroundings.load()}."])
+    method = surroundings.method(chosen.runs, Path(tempfile.gettempdir()))
+    document = "\n".join([INTRODUCTION, *rows, "", method])
     print(document)
     if chosen.write:
         publish("three_members", document)
