@@ -38,8 +38,8 @@ from backstay.resolve.kits import KitFile
 )
 @switch_option(
     "--maintainer",
-    help="Create a maintenance key, which allows `backstay retention` and `backstay run --identity` to delete "
-    "backups. This key is not used to take backups.",
+    help="Create a maintenance key, which allows this host to delete backups with `backstay retention` or `backstay "
+    "run --identity`. The key is not used to take backups.",
 )
 @copies_argument()
 def admit(call: RepositoryCall, *, root_key: tuple[Path, ...], writer: str, maintainer: bool) -> int:

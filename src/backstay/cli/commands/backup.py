@@ -121,15 +121,16 @@ class _NewBackup:
     "companions",
     multiple=True,
     metavar="LAYOUT|PATH",
-    help=f"Also store the control-plane files for this type of installation ({', '.join(LAYOUTS)}), or the files at "
-    "PATH; may be repeated.",
+    help="Also back up the control-plane files; may be repeated. Specify the type of installation "
+    f"({', '.join(LAYOUTS)}) or the path of the files.",
 )
 @click.option(
     "--companion-recipient",
     "companion_recipients",
     multiple=True,
     metavar="AGE1...",
-    help="Encrypt the --with-companions files so that only these age keys can decrypt them; may be repeated.",
+    help="An age public key for encrypting the control-plane files (--with-companions); may be repeated. Only the "
+    "matching private keys can then decrypt these files.",
 )
 @click.option(
     "--scratch",

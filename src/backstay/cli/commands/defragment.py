@@ -32,9 +32,14 @@ from backstay.text.values import size_text
 )
 @connection_options
 @switch_option(
-    "--compact", help="Compact first, keeping only the latest revision of each key. Ignored if DIR is given."
+    "--compact",
+    help="Compact the revision history before defragmenting, keeping only the latest revision of each key. "
+    "Ignored when defragmenting a data directory (DIR).",
 )
-@switch_option("--allow-unsaved", help="Compact even if the latest changes cannot be saved to any repository.")
+@switch_option(
+    "--allow-unsaved",
+    help="Proceed with --compact even if the latest changes cannot first be archived to any repository.",
+)
 @click.argument("directory", required=False, type=click.Path(path_type=Path), metavar="[DIR]")
 def command(
     call: Call, *, directory: Path | None, compact: bool, allow_unsaved: bool, connection: ConnectionSettings

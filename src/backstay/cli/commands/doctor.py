@@ -78,8 +78,8 @@ NAMES = {check.name: check for check in ALL}
 @click.option(
     "--data-dir",
     type=click.Path(path_type=Path),
-    help="Check only this data directory. If you use --hosts, or the host runs several etcd instances, backstay "
-    "checks the instance that uses this directory.",
+    help="Check only this data directory. With --hosts, or on a host with several etcd instances, this option "
+    "selects the instance that uses the directory.",
 )
 @click.option("--snapshot", type=click.Path(), help="Check only this snapshot file.")
 @click.option(
@@ -92,8 +92,8 @@ NAMES = {check.name: check for check in ALL}
     "--seen",
     multiple=True,
     metavar="LINE",
-    help="The output of `backstay recover --look` on another host, which is used to compare the members' data. May "
-    "be repeated.",
+    help="A summary of another host's etcd data, as printed by `backstay recover --look` on that host. It is used to "
+    "compare the members' data. May be repeated.",
 )
 @click.option(
     "--probe", is_flag=True, help="Also measure fsync latency on the data disk (writes and removes one small file)."
@@ -104,11 +104,15 @@ NAMES = {check.name: check for check in ALL}
     default="",
     help="List anything that would block an upgrade to this etcd version.",
 )
-@click.option("--fix", is_flag=True, help="Repair the root cause after you confirm the plan.")
+@click.option(
+    "--fix",
+    is_flag=True,
+    help="Repair the root cause of the diagnosed problem, after showing the plan and asking for confirmation.",
+)
 @click.option(
     "--cause",
     default="",
-    help="With --fix, repair only this root cause. Use the `cause` value from an earlier `doctor -o json`.",
+    help="Limit --fix to this root cause. Specify the `cause` value from the output of `backstay doctor -o json`.",
 )
 @click.option("--undo", is_flag=True, help="Undo the last repair.")
 @unpacking_options

@@ -206,8 +206,8 @@ def _read_holds(
     "--at",
     default="",
     metavar="TIME",
-    help="If several data losses have been reported, select which one to acknowledge. Specify the time of the last "
-    "backup before that loss. Cannot be used with HOLD.",
+    help="The data loss to acknowledge if several have been reported, identified by the time of the last backup "
+    "before the loss. Cannot be used with HOLD.",
 )
 @copies_argument(most_following=1, default="")
 @click.argument("hold", required=False, metavar="[HOLD]")

@@ -60,8 +60,8 @@ _MOST_NAMED = 5
     "--zone",
     default="",
     metavar="ZONE",
-    help="The time zone to assume for timestamps in file names that do not include one. Default: UTC. You must set "
-    "this option if the files' modification times suggest that the names use local time.",
+    help="The time zone for file name timestamps that do not specify a zone. Default: UTC. Required if the files' "
+    "modification times suggest that the names use local time.",
 )
 @click.option(
     "--date-order",

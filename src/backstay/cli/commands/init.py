@@ -65,7 +65,8 @@ single_writer_option = switch_option(
     "--offline-recipient",
     multiple=True,
     metavar="[LABEL=]AGE1...",
-    help="An emergency public key whose private key you keep offline. By default, backstay generates one.",
+    help="The public key of an emergency key pair whose private key you keep offline. By default, backstay generates "
+    "this key pair.",
 )
 @click.option(
     "--new-identity",

@@ -40,7 +40,7 @@ from backstay.lab.state.progress import edit_progress
     "--etcd",
     type=click.Path(path_type=Path),
     metavar="FILE",
-    help="The etcd binary to use for the quiz. Default: backstay's embedded server.",
+    help="The etcd binary that runs during the quiz so that you can try out commands. Default: backstay's embedded server.",
 )
 def command(call: Call, *, section: int | None, count: int, etcd: Path | None) -> None:
     """Take a quiz about etcd, with a running etcd on which you can try out commands.

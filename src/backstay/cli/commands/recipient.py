@@ -313,7 +313,7 @@ def _remove(call: RepositoryCall, opened: Repository, kit: KitFile, gone: Sequen
     """,
     changes=True,
 )
-@switch_option("--keep-old", help="Allow removed recipients to keep their access to existing backups.")
+@switch_option("--keep-old", help="Do not revoke removed recipients' access to existing backups.")
 @copies_argument()
 def rewrap_older(call: RepositoryCall, *, keep_old: bool) -> int:
     """Apply the current recipient list to existing backups in every repository, or only in REPO, so that new recipients can decrypt

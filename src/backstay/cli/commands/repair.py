@@ -40,15 +40,16 @@ from backstay.text.escapes import escaped
     "copies",
     multiple=True,
     metavar="LOCATION",
-    help="A copy of REPO created by `backstay copy`, or the repository that REPO was copied from; may be repeated.",
+    help="Another repository from which to take replacement files; may be repeated. It must be a copy of REPO "
+    "created by `backstay copy`, or the original that REPO was copied from.",
 )
 @click.option(
     "--from",
     "source",
     default="",
     metavar="FILE|DIR|live",
-    help="The source from which to take the new full backup. Default: the running etcd specified by backstay.toml or "
-    "--endpoints.",
+    help="The source of the full backup that is taken after the repair. Default: the running etcd specified by "
+    "backstay.toml or --endpoints.",
 )
 @click.option(
     "--cluster", default="", metavar="NAME", help="The cluster to back up, if REPO contains several clusters."
@@ -60,13 +61,14 @@ from backstay.text.escapes import escaped
 )
 @switch_option(
     "--upgrade-format",
-    help="Only upgrade REPO to the latest format, which backstay 0.7.0 and earlier do not support. Backups are not rewritten.",
+    help="Upgrade REPO to the latest repository format instead of repairing it. Existing backups are not rewritten. "
+    "backstay 0.7.0 and earlier do not support the new format.",
 )
 @click.option(
     "--root-key",
     type=click.Path(path_type=Path),
     metavar="FILE",
-    help="The recovery kit of REPO, for use with --upgrade-format.",
+    help="The file containing REPO's recovery kit; used only with --upgrade-format.",
 )
 def command(
     call: RepositoryCall,

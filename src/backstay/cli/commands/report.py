@@ -37,13 +37,13 @@ lazy from backstay.console.report_page import report_page
     default="90d",
     show_default=True,
     metavar="PERIOD|DATE",
-    help="The start of the reporting period. Specify a date in UTC, or the length of the period, such as 90d or 1y.",
+    help="The start of the reporting period: a UTC date, or the length of the period, such as 90d or 1y.",
 )
 @click.option(
     "--until",
     default="",
     metavar="PERIOD|DATE",
-    help="The end of the reporting period. Specify a date in UTC (inclusive), or how long ago the period ended. Default: now.",
+    help="The end of the reporting period: a UTC date (inclusive), or a duration before now, such as 30d. Default: now.",
 )
 @click.option("--cluster", default="", metavar="NAME", help="Report only on this cluster.")
 @click.option(

@@ -39,8 +39,8 @@ _POINT = re.compile(r"([0-9a-f]{16})-([1-9][0-9]{0,15})")
     "since",
     multiple=True,
     metavar="BACKUP",
-    help="The ID of the first backup that should no longer be trusted, in the form SERIES-NUMBER. If the host's "
-    "backups belong to several series, repeat this option for each series.",
+    help="The ID of the first backup to stop trusting, in the form LINEAGE-NUMBER. If the host's backups belong to "
+    "several lineages (chains of consecutive backups), repeat this option for each lineage.",
 )
 @copies_argument(most_following=1)
 @click.argument("writer")

@@ -97,8 +97,8 @@ class Subset(click.ParamType[str]):
     "--subset",
     type=Subset(),
     metavar="N/T",
-    help="With --all, split the backups into T equal parts and verify only part N. For example, 2/7 verifies the "
-    "second of seven parts.",
+    help="Split the backups selected by --all into T equal parts and verify only part N. For example, 2/7 verifies "
+    "the second of seven parts.",
 )
 @switch_option(
     "--record",

@@ -188,7 +188,8 @@ at_option = click.option(
     default="latest",
     show_default=True,
     metavar="BACKUP",
-    help="The backup to use: latest, a tag, an ID, a revision, a time such as yesterday or 2h (ago), or before-delete:KEY.",
+    help="The backup to use: `latest`, a tag, a backup ID, a revision, before-delete:KEY, or a time such as "
+    "`yesterday` or `2h` (two hours ago).",
 )
 kits_option = click.option(
     "--root-key",
@@ -215,8 +216,8 @@ def repository_options(function: CommandBody) -> CommandBody:
 
     parameters = [
         Option(["--identity", "-i"], multiple=True, metavar="FILE", section=KEYS,
-               help="A file containing a private key (identity) for decrypting backups; may be repeated. Use `-` to "
-               "read the key from standard input or a prompt. Use `kms` to decrypt with Vault or AWS KMS."),
+               help="A private key (identity) file for decrypting backups; may be repeated. Use `-` to read the key "
+               "from standard input or a prompt, or `kms` to decrypt with Vault or AWS KMS."),
         SwitchOption(["--passphrase"], default=False, section=KEYS, help="Prompt for a passphrase that decrypts backups."),
         Option(["--state-dir"], metavar="DIR", section=KEYS, help="The directory for this host's signing keys and state."),
         *limit_parameters(),

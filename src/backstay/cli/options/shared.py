@@ -165,7 +165,10 @@ def switch_option(*names: str, help: str, default: bool = False) -> Callable[[Co
 
 def config_option(function: CommandBody) -> CommandBody:
     """Add --config; the function gets `config`, which is empty unless given."""
-    help = "Default: BACKSTAY_CONFIG, or the first backstay.toml found in ./, ~/.config/backstay or /etc/backstay."
+    help = (
+        "The configuration file. Default: BACKSTAY_CONFIG, or the first backstay.toml found in ./, "
+        "~/.config/backstay or /etc/backstay."
+    )
     return attach(function, [Option(["--config"], default="", metavar="FILE", help=help)])
 
 

@@ -42,7 +42,9 @@ lazy from backstay.resolve.repositories import Access
     """
 )
 @config_option
-@switch_option("--test-alert", help="Also send a test message to every receiver listed in `alert`.")
+@switch_option(
+    "--test-alert", help="Also send a test alert to every receiver listed under `alert` in the configuration file."
+)
 @click.argument("file", required=False, default="", metavar="[FILE]")
 def check(call: Call, *, file: str, config: str, test_alert: bool) -> int:
     """Validate FILE, or the default configuration file, and list every error with its line number, the expected value and a

@@ -54,7 +54,7 @@ _PORT = 23790
     "--page",
     default="",
     hidden=True,
-    help="The console page that the printed link opens. This option is used by `backstay demo`.",
+    help="The console page to open when you follow the printed link. Used internally by `backstay demo`.",
 )
 @click.argument("source", required=False, default="")
 def command(

@@ -66,7 +66,7 @@ def ctl_parameters(*, hidden: bool = False) -> list[click.Parameter]:
         kind=SwitchOption,
         section=OUTPUT,
         hidden=hidden,
-        help="Print keys, values and IDs in hexadecimal. This option applies to the same output formats as in etcdctl.",
+        help="Print keys, values and IDs in hexadecimal, in the output formats for which etcdctl supports --hex.",
     )
     # These options are accepted because scripts use them. They have no effect, because our client has no such limits.
     limits = [

@@ -163,7 +163,11 @@ LOCK_TTL_SECONDS = 10
     """
 )
 @arguments("NAME [-- PROGRAM [ARGS]...]")
-@number("--ttl", default=LOCK_TTL_SECONDS, help="If this command is killed, the lock expires within INT seconds.")
+@number(
+    "--ttl",
+    default=LOCK_TTL_SECONDS,
+    help="The TTL of the lock in seconds. If this command is killed, the lock expires within this time.",
+)
 def lock(*, ctl: Ctl, words: tuple[str, ...], ttl: int) -> int:
     """Acquire the lock NAME and hold it until interrupted, or while PROGRAM runs.
 

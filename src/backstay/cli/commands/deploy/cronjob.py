@@ -104,8 +104,8 @@ def _refusal(why: str, next_step: str) -> errors.BackstayError:
     default=SYSTEM,
     show_default=True,
     metavar="NAME",
-    help="The namespace for the CronJob. Unless NAME is kube-system, the manifests create this namespace with the "
-    "`privileged` Pod Security level.",
+    help="The namespace for the CronJob. For any namespace other than kube-system, the manifests also create the "
+    "namespace, with the `privileged` Pod Security level.",
 )
 @click.option(
     "--node",
@@ -176,8 +176,8 @@ def _refusal(why: str, next_step: str) -> errors.BackstayError:
 @click.option(
     "--cluster-dns",
     is_flag=True,
-    help="Use the cluster DNS so that the pods can resolve Service names. With this option, all name resolution in "
-    "the pods fails while the cluster DNS is down.",
+    help="Use the cluster DNS so that the pods can resolve Service names. If the cluster DNS is down, the pods then "
+    "cannot resolve any names.",
 )
 @click.option("--openshift", is_flag=True, help="Add the SecurityContextConstraints that the pods need on OpenShift.")
 @click.option(
@@ -210,19 +210,22 @@ def _refusal(why: str, next_step: str) -> errors.BackstayError:
     "--cacert-secret",
     default="",
     metavar="SECRET/KEY",
-    help="If etcd is behind a Service, the Secret and key that contain the CA certificate (`cacert` in backstay.toml).",
+    help="The Secret and key that contain the CA certificate (`cacert` in backstay.toml). Applies only if etcd is "
+    "behind a Service.",
 )
 @click.option(
     "--cert-secret",
     default="",
     metavar="SECRET/KEY",
-    help="If etcd is behind a Service, the Secret and key that contain the client certificate (`cert` in backstay.toml).",
+    help="The Secret and key that contain the client certificate (`cert` in backstay.toml). Applies only if etcd is "
+    "behind a Service.",
 )
 @click.option(
     "--key-secret",
     default="",
     metavar="SECRET/KEY",
-    help="If etcd is behind a Service, the Secret and key that contain the client's private key (`key` in backstay.toml).",
+    help="The Secret and key that contain the client's private key (`key` in backstay.toml). Applies only if etcd is "
+    "behind a Service.",
 )
 @click.option(
     "--etcd-image",

@@ -97,9 +97,8 @@ lazy from backstay.remote.rollout import Rollout, ThisMachine
     type=click.Path(path_type=Path),
     multiple=True,
     metavar="FILE",
-    help="The recovery kit to use for creating repositories and authorising new hosts. May be repeated, in which "
-    "case new repositories use the first kit. To authorise hosts, backstay also tries any kits stored next to "
-    "backstay.toml.",
+    help="The recovery kit used to create repositories and authorise new hosts. May be repeated; new repositories "
+    "use the first kit. Kits stored next to backstay.toml are also tried when authorising hosts.",
 )
 @click.option(
     "--recipient",

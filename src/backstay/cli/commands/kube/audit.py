@@ -50,11 +50,11 @@ lazy from backstay.kube.release import Release
 )  # fmt: skip
 @click.option(
     "--provider", type=click.Choice(["secretbox", "aesgcm", "aescbc"]), default="secretbox", show_default=True,
-    help="The encryption provider to use in the --remedy file.",
+    help="The encryption provider to use in the EncryptionConfiguration that --remedy writes.",
 )  # fmt: skip
 @click.option(
     "--resource", "resources", multiple=True, metavar="TYPE", default=("secrets",), show_default=True,
-    help="A resource to encrypt in the --remedy file; may be repeated.",
+    help="A resource type to encrypt in the EncryptionConfiguration that --remedy writes; may be repeated.",
 )  # fmt: skip
 @source_argument()
 def command(

@@ -61,13 +61,13 @@ class DiffFormat(Enum):
     "--at-a",
     default=None,
     metavar="BACKUP",
-    help="The backup to read from source A. If A is not a repository, specify a revision number.",
+    help="The backup to read from source A, or the revision number if A is not a repository.",
 )
 @click.option(
     "--at-b",
     default=None,
     metavar="BACKUP",
-    help="The backup to read from source B. If B is not a repository, specify a revision number.",
+    help="The backup to read from source B, or the revision number if B is not a repository.",
 )
 @click.option(
     "--from", "first", type=click.IntRange(min=1), help="The older revision when comparing two revisions of A."
@@ -86,7 +86,8 @@ class DiffFormat(Enum):
 @click.option(
     "--show-managed-fields",
     is_flag=True,
-    help="Show metadata.managedFields, which JSON and YAML output always include.",
+    help="Show changes to metadata.managedFields in table and patch output. JSON and YAML output always include "
+    "these changes.",
 )
 @click.option("--show-secrets", is_flag=True, help="Show Secret values.")
 @click.option("--exit-code", is_flag=True, help="Exit with status 1 if there are differences.")

@@ -67,7 +67,7 @@ _LONGEST = 220
 @click.option(
     "--missing-in",
     metavar="SOURCE",
-    help="Export only objects that do not exist in this second source, usually `live` (the running cluster).",
+    help="Export only objects that are missing from this second source, which is usually `live` (the running cluster).",
 )
 @exclude_option
 @patch_option

@@ -63,7 +63,7 @@ def choice_options(function: CommandBody) -> CommandBody:
         click.Option(["--namespace", "-n"], help="The namespace to read from. Default: `default`."),
         click.Option(["--all-namespaces", "-A", "everywhere"], is_flag=True, help="List objects across all namespaces."),
         click.Option(["--selector", "-l"], default="", metavar="LABELS",
-                     help="Filter by label selector, for example app=web,tier in (a,b),!old."),
+                     help="Filter by label selector, for example `app=web,tier in (a,b),!old`."),
         click.Option(["--field-selector"], default="", metavar="FIELDS",
                      help="Filter by field selector, for example status.phase=Running."),
         click.Option(["--show-secrets"], is_flag=True, help="Show Secret values."),

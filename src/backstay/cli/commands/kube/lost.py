@@ -63,7 +63,7 @@ _MOST_NAMED = 50
     "--from",
     "first",
     metavar="SOURCE",
-    help="The earlier data to compare, such as a snapshot or a repository. Default: all repositories in backstay.toml.",
+    help="The older source in the comparison, such as a snapshot or a repository. Default: all repositories in backstay.toml.",
 )
 @click.option(
     "--to",
@@ -71,7 +71,7 @@ _MOST_NAMED = 50
     default="live",
     show_default=True,
     metavar="SOURCE",
-    help="The later data to compare, such as a snapshot or `live`.",
+    help="The newer source in the comparison, such as a snapshot or `live` (the running cluster).",
 )
 @click.option("--to-revision", type=click.IntRange(min=1), help="Read the --to source at this revision.")
 @click.option("--namespace", "-n", help="Include only objects in this namespace.")

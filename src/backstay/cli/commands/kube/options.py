@@ -38,7 +38,7 @@ def kube_options(function: CommandBody) -> CommandBody:
         Option(["--kms-socket"], default="", metavar="SOCKET", section=KUBERNETES,
                help="The KMS plugin socket, if it differs from the socket in --encryption-config."),
         Option(["--kubernetes-version"], default="", metavar="1.34", section=KUBERNETES,
-               help="Show objects as this Kubernetes version would. Default: detected from the data."),
+               help="Show objects as this version of Kubernetes would return them. Default: detected from the data."),
         Option(["--prefix"], multiple=True, metavar="/registry", section=KUBERNETES,
                help="The API server's --etcd-prefix. Common prefixes are detected automatically."),
     ]  # fmt: skip

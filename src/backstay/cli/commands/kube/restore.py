@@ -45,9 +45,13 @@ lazy from backstay.jobs.undelete.request import RestoreRequest
     "-l",
     default="",
     metavar="LABELS",
-    help="Restore only objects that match this label selector, for example app=web,tier in (a,b).",
+    help="Restore only objects that match this label selector, for example `app=web,tier in (a,b)`.",
 )
-@click.option("--missing-in", metavar="SOURCE", help="Restore only objects that no longer exist in this later backup.")
+@click.option(
+    "--missing-in",
+    metavar="SOURCE",
+    help="Restore only objects that are missing from this second source, such as a later backup.",
+)
 @exclude_option
 @patch_option
 @click.option(
@@ -66,8 +70,8 @@ lazy from backstay.jobs.undelete.request import RestoreRequest
 @click.option(
     "--prune",
     is_flag=True,
-    help="Delete objects that match the selection but are not in the backup. To delete a PVC, volume, namespace or "
-    "CRD, you must specify it as TYPE/NAME.",
+    help="Delete selected objects that exist in the cluster but not in the backup. PVCs, volumes, namespaces and "
+    "CRDs are deleted only if you specify them as TYPE/NAME.",
 )
 @click.option(
     "--to-namespace",
@@ -89,14 +93,14 @@ lazy from backstay.jobs.undelete.request import RestoreRequest
 @click.option(
     "--into-other-cluster",
     is_flag=True,
-    help="Allow restoring into a different cluster than the one that was backed up. Service addresses and "
-    "PersistentVolumes are omitted.",
+    help="Allow restoring into a cluster other than the one that was backed up. Service IP addresses are not "
+    "restored, and PersistentVolumes are skipped unless you add --with-volumes.",
 )
 @click.option(
     "--with-volumes",
     is_flag=True,
-    help="With --into-other-cluster, also restore PersistentVolumes and volume snapshots, and set their reclaim or "
-    "deletion policy to Retain.",
+    help="Also restore PersistentVolumes and volume snapshots when using --into-other-cluster. Their reclaim or "
+    "deletion policy is set to Retain.",
 )
 @source_argument(before_type=True, with_archive=True)
 @click.argument("words", metavar="[TYPE]... | TYPE/NAME...", nargs=-1)

@@ -63,7 +63,7 @@ class Hit(NamedTuple):
     "--label",
     default="",
     metavar="LABELS",
-    help="Match objects by label selector, for example app=web,tier in (a,b),!old.",
+    help="Match objects by label selector, for example `app=web,tier in (a,b),!old`.",
 )
 @click.option(
     "--field", default="", metavar="FIELDS", help="Match objects by field selector, for example spec.nodeName=node-a."

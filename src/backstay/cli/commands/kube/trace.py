@@ -36,13 +36,17 @@ _TRACE_COLOURS = {"created": "green", "deleted": "red", "changed": "yellow", "fo
 @kube_options
 @click.option("--namespace", "-n", default="default", show_default=True, help="The namespace of the object.")
 @click.option(
-    "--for", "duration", type=Duration(), metavar="DURATION", help="How long to watch if the source is `live`."
+    "--for",
+    "duration",
+    type=Duration(),
+    metavar="DURATION",
+    help="How long to keep watching when tracing the running cluster (`live`).",
 )
 @click.option(
     "--until",
     type=click.Choice(["ready", "deleted"]),
-    help="When tracing the running cluster (`live`), stop once the object is ready or deleted. The command exits "
-    "with status 3 if this condition is not met.",
+    help="Stop tracing the running cluster (`live`) once the object is ready or deleted. The exit status is 3 if the "
+    "trace ends before this condition is met.",
 )
 @source_argument(before_type=True)
 @click.argument("kind", metavar="KIND")

@@ -118,8 +118,8 @@ _PATH = click.Path(path_type=Path, readable=False)
     "--before",
     default="",
     metavar="ID",
-    help="The ID of the recovery to undo when you use --rollback on multiple hosts. Run `recover --stand-by` first "
-    "to get this ID.",
+    help="The ID of the recovery to undo when running --rollback on multiple hosts. To get this ID, run `recover "
+    "--stand-by` first.",
 )
 @click.option(
     "--founder",
@@ -128,7 +128,12 @@ _PATH = click.Path(path_type=Path, readable=False)
     help="The ID of a member of the recovered cluster. Use with --join to prevent this host from joining the old "
     "cluster by mistake.",
 )
-@click.option("--replaces", default="", metavar="NAME", help="With --join: the lost member that this host replaces.")
+@click.option(
+    "--replaces",
+    default="",
+    metavar="NAME",
+    help="The name of the lost member that this host replaces when you use --join.",
+)
 @click.option(
     "--gone",
     multiple=True,
@@ -139,22 +144,23 @@ _PATH = click.Path(path_type=Path, readable=False)
     "--seen",
     multiple=True,
     metavar="LINE",
-    help="The data summary that `recover --stand-by` or `recover --look` printed on another host. Can be repeated.",
+    help="A summary of another host's etcd data, as printed by `recover --stand-by` or `recover --look` on that "
+    "host; may be repeated.",
 )
 @click.option(
     "--for",
     "whom",
     metavar="NAME",
-    help="With --stand-by, specify the etcd member name of the host that will recover the cluster. Otherwise, "
-    f"specify a Kubernetes distribution ({', '.join(distribution.value for distribution in Distribution)}) to print "
-    "its restore commands.",
+    help="Print the restore commands for this Kubernetes distribution "
+    f"({', '.join(distribution.value for distribution in Distribution)}). With --stand-by, NAME is instead the etcd "
+    "member name of the host that will recover the cluster.",
 )
 @click.option(
     "--apply",
     "applies",
     is_flag=True,
-    help="On k0s, perform the recovery instead of only printing the k0s restore commands. This option is needed only "
-    "with --yes or when running non-interactively.",
+    help="Perform the recovery on k0s instead of only printing the k0s restore commands. This is already the default "
+    "when you run the command interactively without --yes.",
 )
 @click.option("--plan", "plan_only", is_flag=True, help="Alias for --dry-run.")
 @click.option(
@@ -174,31 +180,29 @@ _PATH = click.Path(path_type=Path, readable=False)
     "--cluster-name",
     default="",
     metavar="NAME",
-    help="Confirm that you want to replace a healthy cluster, or to discard more than a day of writes with "
-    "--rollback. NAME must be this host's etcd member name, which is the node name on kubeadm clusters. It is not "
-    "the cluster name in backstay.toml.",
+    help="Confirm replacing a healthy cluster, or a --rollback that discards more than a day of writes. NAME is this "
+    "host's etcd member name (the node name on kubeadm), not the cluster name in backstay.toml.",
 )
 @click.option(
     "--lease",
     type=click.Choice(["drop-stale", "keep"]),
-    help="How to restore leases. `keep` restores all leases. `drop-stale` (the default) drops short-lived leases and "
-    "their keys so that locks are not returned to their previous owners. It affects only non-Kubernetes data that "
-    "may be missing recent writes.",
+    help="How to restore leases if non-Kubernetes data may be missing recent writes. `drop-stale` (the default) "
+    "deletes short-lived leases and their keys so that previous owners do not regain their locks. `keep` restores "
+    "all leases.",
 )
 @click.option(
     "--pki",
     type=click.Choice(["restore", "keep"]),
-    help="What to do if this host's CAs or service account signing key differ from the backup. `restore` installs "
-    "the keys and control-plane flags from the backup; you can also do this after the recovery. `keep` leaves the "
-    "current keys in place. By default, backstay chooses `restore` after a reinstallation and `keep` after a CA "
-    "rotation, and prompts you in other cases.",
+    help="Which keys to use if this host's CAs or service account signing key differ from the backup. `restore` "
+    "installs the backup's keys and control-plane flags (also possible after the recovery); `keep` leaves the keys "
+    "unchanged. Default: `restore` after a reinstallation, `keep` after a CA rotation, otherwise prompt.",
 )
 @switch_option("--skip-hash-check", help="Skip the SHA-256 check. Required for a bare `member/snap/db` file.")
 @switch_option(
     "--skip-preflight",
-    help="Continue even if the checks find that the control plane may fail to restart. The checks cover images, the "
-    "container runtime, the kubelet, settings, certificates and encryption keys. With --statefulset, this option "
-    "confirms that you have paused the operator, Argo CD or Flux.",
+    help="Continue even if preflight checks (images, container runtime, kubelet, settings, certificates, encryption "
+    "keys) find that the control plane may not restart. With --statefulset, this confirms that you have paused the "
+    "operator, Argo CD or Flux.",
 )
 @source_options
 @click.argument("argument", metavar="[SOURCE]", required=False)

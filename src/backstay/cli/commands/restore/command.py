@@ -76,7 +76,8 @@ lazy from backstay.resolve.decryption_keys import decryption_of
     "target",
     default="",
     metavar="FILE|DIR/",
-    help="The restore target: a new snapshot file, or a new data directory if the name ends with / or is default.etcd.",
+    help="The snapshot file or data directory to create. A data directory is created if the name ends with / or is "
+    "default.etcd.",
 )
 @click.option(
     "--plan",
@@ -89,7 +90,7 @@ lazy from backstay.resolve.decryption_keys import decryption_of
     "--encryption-config",
     type=click.Path(path_type=Path, dir_okay=False),
     metavar="FILE",
-    help="With --plan: the API server's EncryptionConfiguration, used to read encrypted objects.",
+    help="The API server's EncryptionConfiguration, which --plan uses to read encrypted objects.",
 )
 @click.option(
     "--companions",
@@ -101,9 +102,8 @@ lazy from backstay.resolve.decryption_keys import decryption_of
 @click.option(
     "--at",
     metavar="BACKUP",
-    help="The restore point. Specify `latest` for the last backup, a tag, a backup ID, a revision, "
-    "before-delete:KEY, or a time such as `yesterday` or `2h` (two hours ago). Default: the most recent data, "
-    "including archived changes.",
+    help="The restore point: `latest` (the last backup), a tag, a backup ID, a revision, before-delete:KEY, or a "
+    "time such as `yesterday` or `2h` (two hours ago). Default: the most recent data, including archived changes.",
 )
 @cluster_option
 @directory_options

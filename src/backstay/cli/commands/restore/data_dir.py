@@ -100,12 +100,12 @@ def directory_options(function: CommandBody) -> CommandBody:
         add(["--wal-dir"], metavar="DIR", help="Store the write-ahead log in this directory instead of member/wal."),
         SwitchOption(["--all-members"], default=False, section=SECTION, help="Create a NAME.etcd directory for each member."),
         add(["--bump-revision"], type=click.IntRange(0, _MOST), metavar="NUMBER",
-            help="Bump the revision by NUMBER and compact older revisions. The default is 1000000000. If the "
-            "repository shows an earlier bump, a multiple of that value is used."),
+            help="Bump the revision by NUMBER and compact older revisions. Default: 1000000000, or a larger multiple "
+            "of it if the repository shows that the revision was already bumped after this backup."),
         SwitchOption(["--keep-revision"], default=False, section=SECTION, help="Do not bump the revision."),
         add(["--leases", "--lease"], type=click.Choice([treatment.value for treatment in LeaseTreatment]),
-            help="How to restore leases. `keep` (the default) restores them unchanged, and `refresh` resets them to "
-            "their full TTL. `drop` deletes the leases but not the attached keys, whereas `drop-keys` deletes both."),
+            help="How to restore leases. `keep` (the default) restores them unchanged; `refresh` resets them to "
+            "their full TTL; `drop` deletes them but keeps their keys; `drop-keys` deletes the leases and their keys."),
         SwitchOption(["--clear-alarms"], default=False, section=SECTION, help="Do not restore active alarms."),
     ]  # fmt: skip
     return attach(function, parameters, Family("directory", DirectoryOptions))

@@ -116,9 +116,9 @@ def policy_options(function: CommandBody) -> CommandBody:
 
     parameters = [
         Option(["--keep"], multiple=True, metavar="EVERY:FOR", section=POLICY,
-               help="A retention rule; may be repeated. For example, 1d:30d keeps one backup per day for 30 days, "
-               "and 30d keeps all backups for 30 days. Without this option, backstay uses the rules in backstay.toml "
-               "and falls back to 15m:7d 1h:30d 1d:90d 1mo:1y. With it, backstay.toml is not read."),
+               help="A retention rule, such as 1d:30d (one backup per day for 30 days) or 30d (all backups for 30 "
+               "days); may be repeated. If given, backstay.toml is ignored. Default: the rules in backstay.toml, "
+               "otherwise 15m:7d 1h:30d 1d:90d 1mo:1y."),
         Option(["--all-within"], metavar="PERIOD", section=POLICY,
                help="Keep all backups newer than PERIOD. Default: derived from `keep` and `archive` in "
                "backstay.toml, otherwise 7d."),
@@ -132,7 +132,8 @@ def policy_options(function: CommandBody) -> CommandBody:
                help="Override the specified safety check. If a plan is rejected, the output lists the checks that "
                "failed. May be repeated."),
         Option(["--requires-copy"], default="", metavar="REPO", section=POLICY,
-               help="Delete a backup only if REPO contains a copy that has passed verification at the `intact` level."),
+               help="Delete a backup only if this other repository has a copy of it that has been verified at the "
+               "`intact` level or higher."),
         Option(["--cluster"], default="", metavar="NAME", section=POLICY, help="Use only backups of this cluster."),
     ]  # fmt: skip
     return attach(function, parameters, Family("retention", _policy_options))

@@ -18,7 +18,12 @@ from backstay.resolve.retention_policy import configured_policies, with_entry_of
     """,
     changes=True,
 )
-@click.option("--cluster", required=True, metavar="NAME", help="The cluster that will no longer be backed up to REPO.")
+@click.option(
+    "--cluster",
+    required=True,
+    metavar="NAME",
+    help="The name of the cluster to retire, which is no longer backed up to REPO.",
+)
 def retire(call: RepositoryCall, *, cluster: str) -> None:
     """Stop expecting backups from a cluster that has been decommissioned, renamed or moved to another repository.
 

@@ -50,8 +50,8 @@ def report_merges(merges: MergeProofs, reporting: Reporting) -> ExitStatus:
 @switch_option("--allow-many", help="Allow deleting more than 20% of all backups.")
 @switch_option(
     "--only-declared",
-    help="If REPO was created by `backstay copy`, delete only what `retention sweep` has already deleted from the "
-    "original repository.",
+    help="Delete only data that `retention sweep` has already deleted from the original repository. Use this option "
+    "when REPO is a copy created by `backstay copy`.",
 )
 def sweep_marked(call: RepositoryCall, *, grace: str, allow_many: bool, only_declared: bool) -> int:
     """Permanently delete unneeded data from REPO: backups marked for deletion at least a day ago, files replaced by `retention

@@ -45,7 +45,7 @@ lazy from backstay.daemon.service import serve
     "--test",
     "tests",
     is_flag=True,
-    help="Save a backup to every repository now, verify it, restore the same data into a temporary directory, and exit.",
+    help="Take a backup to every repository now, verify it, run a restore test in a temporary directory, and exit.",
 )
 @click.option(
     "--now", "is_requested", is_flag=True, help="Back up to every repository now, even if no backup is due, and exit."
@@ -62,7 +62,7 @@ lazy from backstay.daemon.service import serve
     type=click.Path(path_type=Path),
     metavar="FILE",
     help="A file containing the keys that sign backups. Required if signing.key is not in backstay's state "
-    "directory. You can also provide the file's path or contents in the BACKSTAY_SIGNING_KEY environment variable.",
+    "directory. Alternatively, set BACKSTAY_SIGNING_KEY to the file's path or contents.",
 )
 @click.option(
     "--scratch",
@@ -99,7 +99,7 @@ lazy from backstay.daemon.service import serve
     "--unit-failed",
     is_flag=True,
     hidden=True,
-    help="Send an alert that a systemd unit has failed, without taking a backup. This option is used by systemd.",
+    help="Send an alert that a systemd unit has failed, without taking a backup. Intended to be run by systemd.",
 )
 def command(
     call: Call,

@@ -89,22 +89,24 @@ def connection_help(url: str) -> str:
     "--from",
     "source",
     metavar="FILE|DIRECTORY|REPO",
-    help="Serve a backup read-only: a snapshot, a data directory, or a backup in a repository.",
+    help="Serve the data from a snapshot, a data directory or a backup in a repository, in read-only mode.",
 )
 @click.option("--at-revision", type=click.IntRange(min=1), metavar="N", help="With --from, the revision to serve.")
 @click.option(
     "--at",
     default="",
     metavar="BACKUP",
-    help="With --from REPO, the restore point to serve: latest, a tag, an ID, a revision, a time, or "
+    help="The restore point to serve with --from REPO: `latest`, a tag, a backup ID, a revision, a time, or "
     "before-delete:KEY. Default: the most recent data, including archived changes.",
 )
-@click.option("--cluster", default="", metavar="NAME", help="With --from REPO, use only backups of this cluster.")
+@click.option(
+    "--cluster", default="", metavar="NAME", help="The cluster whose backup to serve when you use --from REPO."
+)
 @click.option(
     "--scratch",
     type=click.Path(path_type=Path, file_okay=False),
     metavar="DIR",
-    help="With --from REPO, the directory for the temporary file that holds the restored data.",
+    help="The directory in which the backup is restored to a temporary file when you use --from REPO.",
 )
 @adopt_log_option
 @click.option(
@@ -117,7 +119,7 @@ def connection_help(url: str) -> str:
     "--without-key",
     multiple=True,
     metavar="KEY",
-    help="Start the server even though the specified encryption key has been lost. Values encrypted with that key "
+    help="The name of a lost encryption key, so that the server can start without it. Values encrypted with that key "
     "can no longer be read.",
 )
 @repository_options

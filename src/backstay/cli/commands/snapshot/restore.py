@@ -89,8 +89,8 @@ _FORMATS = {EtcdFormat.JSON: Format.JSON, EtcdFormat.YAML: Format.YAML}
     "--lease",
     type=click.Choice([treatment.value for treatment in LeaseTreatment]),
     default=LeaseTreatment.KEEP.value,
-    help="How to restore leases. The default, `keep`, restores them unchanged. Use `refresh` to reset them to their "
-    "full TTL, `drop` to delete only the leases, or `drop-keys` to delete both the leases and their keys.",
+    help="How to restore leases. `keep` (the default) restores them unchanged; `refresh` resets them to their full "
+    "TTL; `drop` deletes them but keeps their keys; `drop-keys` deletes the leases and their keys.",
 )
 @switch_option("--clear-alarms", help="Do not restore active alarms.")
 @click.option(

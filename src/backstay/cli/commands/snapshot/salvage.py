@@ -40,8 +40,8 @@ _SHOWN = 20
 )
 @switch_option(
     "--without-doubtful",
-    help="Omit keys that may be out of date. The unreadable part of the database could contain a later update or "
-    "deletion of these keys.",
+    help="Omit keys that may be out of date because a later update or deletion could be in the unreadable part of "
+    "the database.",
 )
 @unpacking_options
 @click.argument("damaged", type=click.Path(readable=False), metavar="DAMAGED")

@@ -63,7 +63,9 @@ _FORMATS = {EtcdFormat.JSON: Format.JSON, EtcdFormat.YAML: Format.YAML}
 @reporting_options
 @dry_run_option
 @switch_option(
-    "--skip-other-members", help="Compare the key-value hash (HashKV) only with the member that sent the snapshot."
+    "--skip-other-members",
+    help="Do not compare the snapshot's key-value hash (HashKV) with the other members. The hash is still "
+    "compared with the member that sent the snapshot.",
 )
 @click.option(
     "--stream-timeout",
@@ -81,7 +83,8 @@ _FORMATS = {EtcdFormat.JSON: Format.JSON, EtcdFormat.YAML: Format.YAML}
 @switch_option("--replace", "replaces", help="Replace an existing snapshot after the new one is verified.")
 @unpacking_options
 @switch_option(
-    "--skip-hash-check", help="With --from: skip the SHA-256 check. Required for a copy of `member/snap/db`."
+    "--skip-hash-check",
+    help="Skip the SHA-256 check of the --from file. Required for a copy of `member/snap/db`, which has no checksum.",
 )
 @click.argument("file", metavar="FILE|DIR/")
 @downloading("source", chooses=True)
