@@ -432,7 +432,7 @@ def test_unsaved_changes_are_compacted_only_with_the_printed_option(
     assert said.status != 0 and "--allow-unsaved" in said.out + said.err
     assert not is_compacted(day)
     said = day.hosts.type(*words, "--allow-unsaved")
-    assert said.status == 0 and "changes that have not been saved to any repository" in said.err
+    assert said.status == 0 and "changes have not been saved to any repository" in said.err
     assert is_compacted(day)
 
 

@@ -44,9 +44,9 @@ type Documents = dict[str, Any]
 
 FEWEST_RECIPIENTS = 2
 _RESTORE_OR_REPAIR = (
-    "stop the cleanup job or lifecycle rule that is deleting files from the repository, then run `backstay repair "
-    "REPO` on a host that takes backups. If you need to restore a backup before the repair, run `backstay restore "
-    "REPO --identity KIT --to restored.db`, where KIT is the recovery kit"
+    "stop whatever is deleting files from the repository, then run `backstay repair REPO` on a host that takes "
+    "backups. If you need to restore a backup before the repair, run `backstay restore REPO --identity KIT --to "
+    "restored.db`, where KIT is the recovery kit"
 )
 
 

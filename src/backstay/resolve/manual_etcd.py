@@ -252,8 +252,8 @@ def refuse_unknown_start(host: Host, access: Access) -> None:
     if not _has_installation(discover(host.root), host):
         raise errors.NoEtcdFound(
             f"cannot determine how the etcd at {clusters[0].endpoints[0]} is started or where its data is stored",
-            why="backstay did not find a single-member etcd running as the current user at that address. It also "
-            "could not find the etcd command line in any backup",
+            why="backstay did not find a single-member etcd running as the current user at that address, and no "
+            "backup run has recorded the etcd command line on this host",
             next_step="start etcd as usual, even if its data directory is empty (rename a corrupt directory first), "
             "then run the same command again. If etcd runs as another user, run the command as that user",
         )
@@ -381,7 +381,8 @@ def _is_unused_since(since: float, discovery: EtcdHost, host: Host) -> bool:
 def _two_etcds(last: LastBackedUp, installed: Installation) -> errors.BackstayError:
     choices = (fragment("--data-dir {}", directory) for directory in (installed.data_dir, last.directory) if directory)
     return errors.InstallationUnclear(
-        f"the last backup was taken from the etcd at {last.endpoints[0]}, not from the etcd that is installed on this host",
+        f"the last backup of {last.endpoints[0]} was taken from a different etcd instance, not from the etcd that is "
+        "installed on this host",
         why="the backed-up instance was started manually and stores its data in "
         f"{last.directory or 'an unknown directory'}, whereas the {installed} uses {installed.data_dir}",
         next_step="choose one: " + " or ".join(choices),

@@ -70,7 +70,9 @@ def save_before_compaction(
                     f"etcd was not compacted because the latest changes in {cluster.name} could not be saved to any repository",
                     why="; ".join(f"{copy}: {reason}" for copy, reason in reasons.items()),
                 )
-            reporter.warn(f"compacting changes that have not been saved to any repository because {why}")
+            reporter.warn(
+                f"compacting even though the latest changes have not been saved to any repository, because {why}"
+            )
         for copy, reason in reasons.items():
             reporter.warn(f"the latest changes could not be saved to {copy} before compaction: {reason}")
 

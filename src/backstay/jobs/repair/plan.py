@@ -146,8 +146,8 @@ def _transfers(
             continue
         if len(readable) < len(offered):
             reporter.warn(
-                f"{entry.name} contains the lost backups, but the specified keys cannot decrypt them; add --identity "
-                "FILE to recover them"
+                f"{entry.name} contains lost backups that the specified keys cannot decrypt; add --identity FILE to "
+                "recover them"
             )
         transfers += readable
     return tuple(sorted(transfers, key=lambda transfer: transfer.point.time))

@@ -63,7 +63,7 @@ class Left(Enum):
     SECRET = "it is a Secret (use --show-secrets to export it)"
     EXCLUDED = "it is excluded by --exclude"
     SNAPSHOT = (
-        "the exported object would not be bound to the original storage snapshot (if that snapshot still exists, "
+        "the exported object would not be bound to the original storage snapshot (if its deletionPolicy is Retain, "
         "`backstay kube restore` can restore the binding)"
     )
 

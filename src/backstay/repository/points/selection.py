@@ -53,7 +53,9 @@ _REVISION = re.compile(r"[0-9]{1,19}")
 _SECONDS = range(1_420_070_400, 2_000_000_000)
 """A number in this range may be a time in seconds since 1970, from the years 2015 to 2033."""
 _SHOWN = 3
-_BACK_UP = "the latest changes may not have been uploaded yet; run `backstay backup` on the host that archives them"
+_BACK_UP = (
+    "run `backstay backup` on the host that archives changes, because that host may still have the missing changes"
+)
 _SOON = timedelta(seconds=30)
 _MOST_OFFSET = timedelta(hours=14)
 """No time zone is further ahead of UTC."""
