@@ -172,7 +172,7 @@ def test_a_lineage_whose_id_has_no_letter_is_not_taken_for_a_revision(host: Host
 
 def test_two_backups_are_not_taken_for_one(host: Host) -> None:
     assert host.run("restore", host.old, "--at", host.new, "--to", "a.db") == 2
-    assert "two different backups were specified" in host.err
+    assert "two backups were specified" in host.err
 
 
 def test_a_misspelled_repository_is_not_taken_for_the_next_argument(host: Host) -> None:

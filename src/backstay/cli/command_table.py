@@ -107,7 +107,7 @@ TABLE: tuple[CommandRow, ...] = (
         ("estimate", "Estimate backup storage size and cost", "estimate"),
         ("import", "Import existing backup files into a repository", "import_files"),
         ("copy", "Copy or move a repository to another location", "copy"),
-        ("verify", "Verify the integrity of a backup without starting etcd", "verify:verify_backups"),
+        ("verify", "Read a backup and verify its integrity", "verify:verify_backups"),
         ("check", "Check that a repository is complete (no key required)", "check:check"),
         ("repair", "Repair a corrupt repository", "repair"),
         ("kit", "Check that you have everything needed for a restore", "kit"),

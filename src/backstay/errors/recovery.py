@@ -35,9 +35,9 @@ class SourceUnclear(BackstayError):
         side=Side.YOU,
         meaning="You must choose which data to use; backstay does not choose automatically, even with --yes. This "
         "usually happens after etcd was wiped or restored, or after many keys were deleted. `backstay recover` then "
-        "finds several backups or data directories, none of which contains all the data. You must also choose if the "
-        "backed-up CA differs from the current CA, if the restore point for `kube restore` is ambiguous, or if "
-        "`restore` finds two clusters with the same name.",
+        "finds several backups or data directories, none of which contains all the data. You must also choose if "
+        "`recover` cannot determine whether to restore the backed-up CA or keep the current one, if the restore "
+        "point for `kube restore` is ambiguous, or if `restore` finds two clusters with the same name.",
         next_step="specify the backup or data directory to recover from with `backstay recover --from SOURCE`; to "
         "compare two candidates, run `backstay kube diff A B`",
     )
@@ -171,11 +171,12 @@ class HostBound(BackstayError):
         meaning="This host was put on standby with `backstay recover --stand-by --for` and is waiting for another "
         "host to create the new cluster. Starting etcd on both hosts could result in two clusters with different "
         "data (split brain).",
-        next_step="choose one of the following options, in which cp2 is this host and cp1 is the host that it is "
-        "waiting for. (1) Finish the recovery on cp1, which then prints the command to run on cp2. (2) If cp1 has "
-        "not created the cluster yet, you can create it on cp2 instead. Run `sudo backstay recover --stand-by --for "
-        "cp2` on cp1, then run your command again on cp2 with the --seen option that cp1 printed. (3) If cp1 is "
-        "permanently lost, run your command again on cp2 with --gone cp1",
+        next_step="choose one of the following options, replacing cp2 with this host's etcd member name (--name) and "
+        "cp1 with the member name of the host that it is waiting for. (1) Finish the recovery on cp1, which then "
+        "prints the command to run on cp2. (2) If cp1 has not created the cluster yet, you can create it on cp2 "
+        "instead. Run `sudo backstay recover --stand-by --for cp2` on cp1, then run your command again on cp2 with "
+        "the --seen option that cp1 printed. (3) If cp1 is permanently lost, run your command again on cp2 with "
+        "--gone cp1",
     )
 
 

@@ -6,9 +6,9 @@ _ASK_RUN = "run `backstay run --now` on the backup host, which either takes a ne
 BACKUP_UNREADABLE = FindingKind(
     "backup-unreadable",
     Severity.WARNING,
-    "Some values in the backup cannot be decrypted because the backup does not contain the required encryption key. "
-    "Its EncryptionConfiguration is either missing or incomplete. A running API server may still have the key in "
-    "memory. backstay retains the last backup that can be fully decrypted.",
+    "An API server could not decrypt some values in the backup, because the backup's EncryptionConfiguration is "
+    "missing or does not work for those values. A running API server may still have the key in memory. backstay "
+    "retains the last backup that can be fully decrypted.",
     f"do not restart the API servers; {_ASK_RUN}",
     Route(is_urgent=True),
 )

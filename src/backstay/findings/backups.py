@@ -30,9 +30,9 @@ KEYS_ON_HOST = FindingKind(
     "keys-on-host",
     Severity.WARNING,
     "The recovery kit or operator.key is still stored on the host that is being backed up. You have not tested a "
-    "copy of the current keys from another machine, so you may be unable to decrypt the backups if this host is "
-    "lost. This warning appears one day after setup and becomes a note once you have tested a copy. Deleting the "
-    "files does not clear the warning.",
+    "copy of the current keys, so you may be unable to decrypt the backups if this host is lost. This warning is "
+    "only a note during the first day after setup and once you have tested a copy. Deleting the files does not clear "
+    "the warning.",
     "copy the keys to another machine and test the copy by pasting or piping it into `sudo backstay recipient test "
     "--identity -` on this host. Delete the originals only after the test passes. To acknowledge the risk instead, "
     f"{ACKNOWLEDGE}",
@@ -197,8 +197,8 @@ VERIFICATION_OLD = FindingKind(
 VERIFICATION_FAILED = FindingKind(
     "verification-failed",
     Severity.ERROR,
-    "A backup failed its most recent verification and may not be restorable. Failed drills (restore tests) are "
-    "reported separately as `drill-failed`.",
+    "A backup failed a verification check and has not passed that check since, so it may not be restorable. Failed "
+    "drills (restore tests) are reported separately as `drill-failed`.",
     "run `backstay verify REPO --all --level rebuilt --identity FILE` to see the reason, where FILE is a private key "
     "for the backups. Restore only backups that pass verification. If files are corrupt, run `backstay repair REPO`",
     Route(explained_by=(Alert.CHECKS,)),

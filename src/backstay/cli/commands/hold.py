@@ -117,7 +117,7 @@ def add(call: RepositoryCall, *, backup: str | None, at: str, cluster: str, reas
     if not reason.strip() or len(reason) > LONGEST_REASON:
         raise errors.Usage(f"--reason must be 1 to {LONGEST_REASON} characters long")
     if backup is not None and at != LATEST:
-        raise errors.Usage(f"two different backups were specified: `{backup}` as an argument and `{at}` with --at")
+        raise errors.Usage(f"two backups were specified: `{backup}` as an argument and `{at}` with --at")
     copies = call.all_copies(cluster)
     chosen = copies.choose(at if backup is None else backup)
     holds = {copy.place: Hold("", now, reason, end, (copy.id,)) for copy in chosen.copies}

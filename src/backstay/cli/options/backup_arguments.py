@@ -71,7 +71,7 @@ class RepositoryArgument(CompletedArgument):
         if at is not None and 0 < len(arguments) <= 2 and _names_backup(ctx, words, arguments):
             if (other := value_of("--at", words)) is not None:
                 raise click.UsageError(
-                    f"two different backups were specified: `{arguments[-1]}` as an argument and `{other}` with --at",
+                    f"two backups were specified: `{arguments[-1]}` as an argument and `{other}` with --at",
                     ctx,
                 )
             words = list(words)

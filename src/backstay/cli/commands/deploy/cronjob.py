@@ -63,7 +63,7 @@ def checked_service(deployment: Deployment, service: ServiceOptions) -> ServiceO
             raise _refusal(f"{path} would not be available in the pods", f"add --{name}-secret SECRET/KEY")
     if len(deployment.places) != bool(service.backups_claim):
         raise _refusal(
-            "a directory repository must be stored on a PVC, and only one directory repository is supported",
+            "a directory repository must be stored on a PVC, and a PVC requires exactly one directory repository",
             "specify the PVC with --backups-claim, or use only buckets",
         )
     for authority in deployment.authorities:

@@ -82,7 +82,7 @@ class ServedBackup:
         location, at, access = found
         if at and self.at:
             raise errors.Usage(
-                f"two different backups were specified: `{at}` (after the @ sign) and `{self.at}` (with --at)",
+                f"two backups were specified: `{at}` (after the @ sign) and `{self.at}` (with --at)",
                 where="--at",
                 next_step="specify only one of them",
             )

@@ -155,7 +155,7 @@ def _name(missing: Missing) -> str:
     if missing.found:
         return f"possibly incomplete: {missing.found} records were recovered from other database pages, but others may be missing"
     if not missing.key:
-        return "one key may be missing or out of date, but its name could not be determined"
+        return "a key is missing or out of date, but its name could not be determined"
     return f"{key_text(missing.key)}" + (" (an older version; the latest was found)" if missing.superseded else "")
 
 
