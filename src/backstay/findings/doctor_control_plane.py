@@ -87,7 +87,7 @@ KEYS_GONE = FindingKind(
     "keys-gone",
     Severity.WARNING,
     "The number of user keys has dropped by more than `max_key_loss` allows. Because the deletion may have been "
-    "accidental, backstay places the preceding backup on hold so that it does not expire. `backstay status` reports "
+    "accidental, backstay places the preceding backup on hold until you remove the hold. `backstay status` reports "
     "the same problem as `history-break`.",
     "list the missing objects with `sudo backstay kube lost`; if the deletion was intentional, run `backstay hold "
     "remove --reason TEXT`",

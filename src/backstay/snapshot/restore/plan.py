@@ -202,7 +202,7 @@ def _wal_directory(target: Target) -> Path:
 def _changes(facts: SourceFacts, changes: Changes, cluster: NewCluster, bump: int) -> list[str]:
     names = ", ".join(sorted(member.name for member in cluster.members))
     done = [
-        f"created a new cluster with these members: {names} (members in the backup: {', '.join(facts.member_names) or 'none'})"
+        f"a new cluster with these members: {names} (members in the backup: {', '.join(facts.member_names) or 'none'})"
     ]
     if cluster.removed:
         done.append(
