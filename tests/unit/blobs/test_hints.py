@@ -29,7 +29,7 @@ def test_a_place_of_another_program_is_refused_with_our_spelling(
     monkeypatch.chdir(tmp_path)
     with pytest.raises(BackstayError) as refused:
         parse_location(typed)
-    assert f"write `{ours}`" in refused.value.next_step
+    assert f"use `{ours}`" in refused.value.next_step
     assert parse_location(ours).scheme != "file"
 
 

@@ -93,7 +93,7 @@ def test_a_wrong_location_is_refused_with_the_reason(text: str, says: str) -> No
 def test_an_address_from_a_browser_or_another_program_is_answered_with_its_location(typed: str, meant: str) -> None:
     with pytest.raises(errors.BackstayError) as caught:
         parse_location(typed)
-    assert caught.value.next_step == f"write `{meant}`"
+    assert caught.value.next_step == f"use `{meant}`"
     parse_location(meant)
 
 

@@ -263,7 +263,7 @@ def test_a_server_without_checksums_leads_to_the_needed_setting() -> None:
         (404, "NoSuchBucket", errors.StorageAbsent.kind, "create the"),
         (409, "OperationAborted", errors.StorageBusy.kind, "later"),
         (409, "", errors.StorageBusy.kind, "later"),
-        (412, "", errors.BlobExists.kind, "another name"),
+        (412, "", errors.BlobExists.kind, "a different name"),
     ],
 )
 def test_a_refusal_names_the_layer_and_what_to_change(status: int, code: str, kind: ErrorKind, helps: str) -> None:
@@ -341,7 +341,7 @@ def test_without_a_key_and_without_a_role_the_error_says_so() -> None:
     with S3StandIn(always(404)) as agent, S3StandIn() as server:
         environment = machine_at(agent)
         error = refused(lambda: open_store(server.location(), environment).put("name", b"content"))
-    assert (error.kind, "does not have an assigned role" in error.why) == (errors.StorageDenied.kind, True), error
+    assert (error.kind, "does not have an IAM role" in error.why) == (errors.StorageDenied.kind, True), error
 
 
 @pytest.mark.slow

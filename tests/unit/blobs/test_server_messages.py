@@ -31,7 +31,7 @@ def refused(service: ServiceCodes, status: int, answer: str) -> BackstayError:
         (S3, 403, "AccessDenied", "S3 API Request made to Console port. S3 Requests should be sent to API port.",
          errors.StorageDenied.kind, "web console"),
         (S3, 403, "AccessDenied", "User: x is not authorized to perform: s3:PutObject on resource: &quot;a&quot; because no "
-         "identity-based policy allows the s3:PutObject action", errors.StorageDenied.kind, "permission `s3:PutObject`"),
+         "identity-based policy allows the s3:PutObject action", errors.StorageDenied.kind, "`s3:PutObject` permission"),
         (S3, 403, "AccessDenied", "User: x is not authorized to perform: s3:PutObject on resource: &quot;a&quot; with an explicit "
          "deny in a resource-based policy", errors.StorageDenied.kind, "`Deny`"),
         (S3, 403, "AccessDenied", "User: x is not authorized to perform: kms:GenerateDataKey on this resource",
@@ -83,7 +83,7 @@ def test_plain_http_to_a_server_with_tls_is_named() -> None:
     [
         ("ProxyAuthRequired", "proxy specified in HTTPS_PROXY", "user name and password"),
         ("dns error", "resolve the host name bkt.s3.eu-1.amazonaws.com", "correct the region"),
-        ("operation timed out", "does not answer", "HTTPS_PROXY"),
+        ("operation timed out", "is not responding", "HTTPS_PROXY"),
     ],
 )
 def test_a_connection_that_fails_names_the_proxy_the_region_or_the_firewall(debug: str, why: str, helps: str) -> None:
@@ -133,9 +133,12 @@ def test_an_access_key_outside_ascii_is_rejected() -> None:
         open_store("s3://bucket", {"AWS_ACCESS_KEY_ID": "k\u00e9y", "AWS_SECRET_ACCESS_KEY": "secret"})
 
 
-@pytest.mark.parametrize("word", ["UnknownIssuer", "Other(OtherError(CaUsedAsEndEntity))"])
-def test_a_given_authority_is_not_asked_for_again(word: str) -> None:
+@pytest.mark.parametrize(
+    ("word", "named"),
+    [("UnknownIssuer", "the specified file"), ("Other(OtherError(CaUsedAsEndEntity))", "the specified CA file")],
+)
+def test_a_given_authority_is_not_asked_for_again(word: str, named: str) -> None:
     problem = Exception(f"error sending request for https://minio:9000/b InvalidCertificate({word})")
     assert "`ca=" in refusal(problem, S3, ASKED).next_step
     again = refusal(problem, S3, ASKED._replace(has_authority=True))
-    assert "the specified file" in again.why and "`ca=" not in again.next_step
+    assert named in again.why and "`ca=" not in again.next_step

@@ -99,12 +99,12 @@ PERIODS = [
     for key in ("every", "keep", "rto", "rpo")
     for wrong, suggestion in (
         ('"7 Tage"', "use a duration such as 15m"),
-        ('"3M"', "write 3min or 3mo"),
+        ('"3M"', "use 3min or 3mo"),
         ('"90s"', "whole number of minutes"),
         ('"7"', "use a duration such as 15m"),
         ("15", '"15m" for minutes'),
         ('""', "set a value"),
-        ("true", "in quotes"),
+        ("true", "a quoted duration"),
         ("07:32:00", "in quotes"),
     )
 ]
@@ -138,12 +138,12 @@ PATHS = [
     Case("[repositories.near]", '[repositories.near]\nevery = "1h"', "choose a different tier", at=1),
     Case("[repositories.near]", '[repositories.near]\nkeep = "7d"', 'keep = "60d"', at=18),
     Case("[repositories.near]", "[repositories.near]\nrequires_copy = true", "add a second repository", at=18),
-    Case("[repositories.near]", '[repositories.near]\nlock = "yes"', "write true, without quotes", at=1),
-    Case("[repositories.near]", "[repositories.near]\nlock = 0", "write false", at=1),
+    Case("[repositories.near]", '[repositories.near]\nlock = "yes"', "use true without quotes", at=1),
+    Case("[repositories.near]", "[repositories.near]\nlock = 0", "use false", at=1),
     Case("[repositories.plain]", "[repositories.plain]\nlock = true", "remove `lock`", at=1),
     Case("[repositories.near]", '[repositories.near]\nalert = "ops@example.org"', "top of the file", at=1),
     Case("[repositories.near]", "[repositories.near]\nkeep_daily = 7", "add a [tiers.own] table", at=1),
-    Case(line("state_dir"), 'location = "/srv"', "a separate table, such as [repositories."),
+    Case(line("state_dir"), 'location = "/srv"', "move the key into a [repositories."),
     Case("[repositories.plain]", "[repositories.plain]\nrequires_copy = false", "remove `requires_copy`", at=1),
     Case("[repositories.plain]", '[repositories.plain]\nevery = "1 hr 5"', "use a duration such as 15m", at=1),
     Case("[repositories.plain]", '[repositories.plain]\nevery = "1d"\nkeep = "6h"', 'keep = "1d"', at=2),
@@ -156,13 +156,13 @@ VALUES = [
         (line("like"), '"payments"', "one of development"),
         (line("location"), '"stfp://backup@storage.example/srv"', "docs/reference"),
         (line("location"), '"s3a://bucket/etcd"', '"s3://bucket/etcd"'),
-        (line("location"), '"s3:///etcd"', "write the bucket"),
+        (line("location"), '"s3:///etcd"', "specify the bucket"),
         (line("location"), '"sftp://u:secret@h/d"', "docs/reference"),
         (line("location"), '"backups"', '"/srv/backups"'),
         (line("location"), '"$HOME/backups"', '"/mine/backups"'),
         (line("location"), '"ssh://backup@nas/srv/etcd"', "sftp://backup@nas/srv/etcd"),
         (line("location"), '"file://backups"', "docs/reference"),
-        (line("location"), '"/srv/plain/"', "another location", 5),
+        (line("location"), '"/srv/plain/"', "a different location", 5),
         (line("location"), "[]", "in quotes"),
         (line("form"), '"plane"', '"plain"'),
         (line("form"), '"zip"', "repository, plain"),
@@ -179,7 +179,7 @@ VALUES = [
         (line("location"), '"~/backups"', "/backups"),
         (line("location"), '"./backups"', '"/srv/backups"'),
         (line("endpoints"), '["https://root:pw@a:1"]', "BACKSTAY_PASSWORD"),
-        (line("endpoints"), '["https://a:1", "https://a:1"]', "one of the two"),
+        (line("endpoints"), '["https://a:1", "https://a:1"]', "remove the duplicate"),
         (line("endpoints"), "[1]", '"1"'),
         (line("endpoints"), "{ a = 1 }", '["...", "..."]'),
         (line("cacert"), '"ca.crt"', '"/etc/kubernetes/pki/etcd/ca.crt"'),
@@ -189,7 +189,7 @@ VALUES = [
         (line("tier"), '"paymnets"', '"payments"'),
         (line("tier"), '"prod"', '"production"'),
         (line("repositories"), '["naer", "plain"]', '"near"'),
-        (line("repositories"), '["near", "near"]', "one of the two"),
+        (line("repositories"), '["near", "near"]', "remove the duplicate"),
         (line("repositories"), '"near, plain"', '["near", "plain"]'),
     )
 ]
@@ -211,14 +211,14 @@ STRUCTURE = [
     Case(line("key"), "", "key = ", at=-1),
 ]  # fmt: skip
 SYNTAX = [
-    Case(line("every"), "every = 10m", "in quotes"),
+    Case(line("every"), "every = 10m", "quote strings"),
     Case(line("every"), "every = tenminutes", "in quotes"),
     Case(line("every"), 'every "10m"', "key = "),
     Case(line("every"), 'every: "10m"', "key = "),
     Case(line("every"), 'every = "10m', "add the closing quote"),
     Case(line("every"), 'every = "10m" keep = "1d"', "each key on a separate line"),
     Case(line("every"), 'every = "\\d"', "backslash"),
-    Case(line("every"), f"{line('every')}\n{line('every')}", "one of the two", at=1),
+    Case(line("every"), f"{line('every')}\n{line('every')}", "remove the duplicate", at=1),
     Case("[clusters.eu]", "[clusters.eu", "close the header"),
     Case("[clusters.eu]", "[repositories.near]", "merge the two tables"),
     Case(line("every"), f'every = "{"x" * LONGEST_LINE}"', "each element on a separate line"),
@@ -276,7 +276,7 @@ def test_every_mistake_is_refused_with_file_line_and_suggestion(case: Case, monk
     assert case.suggestion in why.rpartition("; ")[2], why
 
 
-SUGGESTED = re.compile(r'write (?:\w+ = )?"([^"]+)"')
+SUGGESTED = re.compile(r'(?:set|use|write) (?:\w+ = )?"([^"]+)"')
 SUGGESTING = [
     case for case in (*PATHS, *VALUES) if SUGGESTED.match(read(spoilt(case)[0].encode()).mistakes[0].suggestion)
 ]

@@ -149,7 +149,7 @@ def test_a_revision_is_chosen_by_number(console: ConsoleClient) -> None:
 
 def test_a_deleted_key_is_found_with_its_last_value(console: ConsoleClient) -> None:
     page = console.get("/settings.db/keys?deleted=1").body
-    assert "and 1 deleted one" in page
+    assert "and 1 deleted key" in page
     assert "2500}" in page
     page = console.get("/settings.db/key?k=/gone/limits").body
     assert "This key has been deleted." in page

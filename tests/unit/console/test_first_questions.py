@@ -92,7 +92,7 @@ def test_an_address_without_a_time_names_the_backup_that_it_shows(console: Conso
 def test_a_wrong_name_of_a_cluster_does_not_look_like_a_missing_backup(console: ConsoleClient) -> None:
     (dataset,) = console.console._site.datasets.values()
     access = Access.from_arguments((), {"BACKSTAY_STATE_DIR": str(Path(dataset.source).parent / "state")})
-    with pytest.raises(errors.BackstayError, match="any backups of a cluster named `typo`"):
+    with pytest.raises(errors.BackstayError, match="any backups of the cluster `typo`"):
         datasets_of(dataset.source, access, "typo", Options())
 
 

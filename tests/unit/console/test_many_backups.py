@@ -36,7 +36,7 @@ def test_a_thousand_backups_are_a_small_page_with_their_hole(tmp_path: Path) -> 
 @pytest.mark.parametrize(
     ("found", "now", "said"),
     [
-        ([], NOW, "There is no backup"),
+        ([], NOW, "No backups exist"),
         (backups(9), NOW, "Last night’s backup is verified"),
         (backups(9, level=""), NOW, "The latest backup has not been verified yet"),
         (backups(2, every=1), NOW, "The latest backup is verified"),
@@ -101,7 +101,7 @@ def test_a_new_backup_is_noticed_at_once(tmp_path: Path) -> None:
     repo.repository()
     with served(site_of(tmp_path / "near", tmp_path / "state")) as console:
         (dataset,) = console.console._site.datasets.values()
-        assert "There is no backup" in console.get(f"/{dataset.name}").body
+        assert "No backups exist" in console.get(f"/{dataset.name}").body
         cluster.put(b"/a", b"1")
         repo.back_up(cluster)
         dataset.read_at -= 2  # as if the page had been opened two seconds ago

@@ -108,7 +108,7 @@ def test_the_command_of_a_search_prints_the_objects_of_the_page_and_no_others(
 def test_a_search_stays_in_its_namespace_and_offers_only_kinds_with_matches(console: ConsoleClient) -> None:
     page = console.get("/k.db/objects?ns=shop&q=web").body
     assert 'name="ns" value="shop"' in page.partition("</header>")[0]
-    assert "Kind all 3 Workloads pods 2 deployments 1 The same on" in text_of(page)
+    assert "Kind all 3 Workloads pods 2 deployments 1 Equivalent command" in text_of(page)
 
 
 def test_keys_beside_the_objects_are_found(console: ConsoleClient) -> None:

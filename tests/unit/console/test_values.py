@@ -102,7 +102,7 @@ def test_a_key_that_starts_like_an_option_is_downloaded(console: ConsoleClient) 
 def test_a_change_is_credited_to_the_writer_of_the_changed_fields(console: ConsoleClient) -> None:
     assert "21 Dec 11:02 by kubectl spec.replicas" in follow(console, "/file/changes?from=2&to=3")
     assert "11:05 by kubectl, deployer spec.replicas" in follow(console, "/file/changes?from=2&to=4")
-    assert "kubectl changed it" in follow(console, "/file/object/deployments.apps/shop/web?rev=3&from=2")
+    assert "kubectl modified the object" in follow(console, "/file/object/deployments.apps/shop/web?rev=3&from=2")
 
 
 def test_a_restored_object_is_not_credited_to_a_temporary_field_manager(console: ConsoleClient) -> None:

@@ -21,7 +21,7 @@ def test_the_error_is_that_of_the_last_run() -> None:
     [
         ("exit-code", "226", "could not set up the unit's sandbox"),
         ("oom-kill", "9", "killed by the OOM killer"),
-        ("timeout", "15", "took too long"),
+        ("timeout", "15", "timed out"),
     ],
 )
 def test_a_result_of_systemd_is_put_into_words(result: str, status: str, words: str) -> None:

@@ -100,7 +100,7 @@ def test_a_silent_member_on_this_host_is_examined_without_ssh() -> None:
 
 def test_advice_about_other_hosts_names_the_command_for_all_hosts_first() -> None:
     answer = said(listing(replace(THIRD, client_urls=()), peers=(peer("cp3", THIRD_URL),)))
-    assert answer.decision.startswith("`backstay doctor --hosts 10.0.0.1,10.0.0.3`")
+    assert answer.decision.startswith("run `backstay doctor --hosts 10.0.0.1,10.0.0.3`")
 
 
 def test_an_open_client_port_is_no_cause_of_an_outage() -> None:

@@ -58,7 +58,7 @@ def test_an_authority_outside_the_mounts_is_copied_into_one_without_its_key(tmp_
 def test_a_wrong_address_and_a_wrong_authority_are_one_repair(tmp_path: Path) -> None:
     answer = repaired(distrusting(tmp_path, {}, servers="https://10.0.0.1:2380"))
     assert answer.repair is not None
-    assert answer.repair.title == "correct --etcd-servers and --etcd-cafile of the API server"
+    assert answer.repair.title == "fix --etcd-servers and --etcd-cafile in the API server configuration"
 
 
 @pytest.mark.parametrize(

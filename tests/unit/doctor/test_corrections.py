@@ -138,7 +138,7 @@ def test_directories_above_the_data_keep_their_owner(tmp_path: Path) -> None:
     found = host(tmp_path, unit="[Service]\nExecStart=/usr/bin/etcd --data-dir=/srv/etcd\nUser=998\n")
     closed = (ClosedPath(Path("/srv/etcd"), 0, 0, 0o700), ClosedPath(Path("/srv"), 0, 0, 0o700, is_parent=True))
     steps = said(replace(found, closed=closed)).repair.steps
-    assert list(map(str, steps[:2])) == ["give /srv/etcd to 998:998", "set the mode of /srv to 0711"]
+    assert list(map(str, steps[:2])) == ["change the owner of /srv/etcd to 998:998", "set the mode of /srv to 0711"]
 
 
 def test_a_second_etcd_on_the_port_is_stopped_for_good(tmp_path: Path) -> None:

@@ -162,15 +162,15 @@ def test_a_member_that_the_others_do_not_list_is_marked() -> None:
 def test_an_empty_database_file_is_no_empty_store_while_the_wal_has_more() -> None:
     lagging, empty = (replace(DOWN, stored=own_files(revision=1, last=last)) for last in (5, 0))
     assert texts(lagging, Row.DATABASE)[0].startswith(
-        "! the database contains no keys, but the WAL contains 5 later records"
+        "! the database contains no keys, but the WAL contains 5 newer records"
     )
-    assert texts(empty, Row.DATABASE)[0].split(";")[0] == "! no key"
+    assert texts(empty, Row.DATABASE)[0].split(";")[0] == "! no keys"
 
 
 def test_a_crash_without_a_line_is_shown_by_its_signal() -> None:
     crashed = replace(DOWN, log=log_of("0.log", []), last_exit=ContainerExit(status=139, reason="Error", restarts=3))
     assert texts(crashed, Row.LAST_END) == ["! exit status 139 (SIGSEGV)"]
-    assert texts(crashed, Row.LOG) == ["! it is empty"]
+    assert texts(crashed, Row.LOG) == ["! empty"]
 
 
 def test_a_failed_connection_and_a_log_line_keep_their_own_words() -> None:

@@ -110,7 +110,7 @@ def test_a_unit_that_protects_the_disk_may_write_to_the_data(tmp_path: Path) -> 
 def test_root_has_restored_the_working_directory(tmp_path: Path) -> None:
     line = "etcd.service: Failed at step CHDIR spawning /usr/bin/etcd: Permission denied"
     of = ended(tmp_path, line, f"{PLAIN}User=998\n", closed=(ClosedPath(Path("/data"), 0, 0, 0o700),))
-    assert str(said(of).repair.steps[0]) == "give /data to 998:998"
+    assert str(said(of).repair.steps[0]) == "change the owner of /data to 998:998"
 
 
 def test_etcd_does_not_start_empty_while_a_disk_or_a_backup_has_its_data(tmp_path: Path) -> None:
@@ -225,11 +225,11 @@ def of_kubelet(*lines: str, **changes: object) -> Diagnosis:
         ("dial unix /var/run/crio/crio.sock: connect: no such file or directory", "sudo systemctl restart crio"),
         (
             'The name \\"k8s_POD_etcd-a_kube-system_ae0f_0\\" is already in use by sandbox 30ed179087f03d03fef1.',
-            "old pod",
+            "old etcd pod",
         ),
         (
             "I1120 18:29:00.000000 eviction manager: pod etcd-a_kube-system(939d) is evicted successfully",
-            "free disk space",
+            "free up disk space",
         ),
         ("Following Cgroup subsystem not mounted: [memory]", "cat /proc/cmdline"),
     ],

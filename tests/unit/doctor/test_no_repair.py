@@ -10,10 +10,10 @@ from backstay.cli.output.diagnosis import report_no_repair
 @pytest.mark.parametrize(
     ("has_yes", "wanted", "advice"),
     [
-        (True, "", "also add --cause port-taken"),
-        (True, "port-taken", "run the command again"),
-        (False, "", "run the command again"),
-        (False, "port-taken", "run the command again"),
+        (True, "", "add --cause port-taken to allow it"),
+        (True, "port-taken", "run the command again to apply the repair"),
+        (False, "", "run the command again to apply the repair"),
+        (False, "port-taken", "run the command again to apply the repair"),
     ],
 )
 def test_an_option_is_asked_for_only_if_it_is_missing(has_yes: bool, wanted: str, advice: str) -> None:

@@ -78,7 +78,7 @@ def test_a_cheap_disk_and_upkeep_are_silent() -> None:
 def test_stalls_that_come_only_with_backups_are_shown_but_are_no_warning() -> None:
     members = logged(*((ago, line) for ago in THRICE for line in ("sending database snapshot to client", SYNC, PUT)))
     assert warned(members) == []
-    assert "just after a backup of cp2 began" in screen(facts(vitals=members))
+    assert "just after a backup of cp2 started" in screen(facts(vitals=members))
 
 
 def test_the_elections_of_a_rolling_restart_and_of_a_moved_leader_are_silent() -> None:
@@ -129,7 +129,7 @@ def test_heavy_requests_are_named_by_their_keys_unless_they_are_rare_or_pages(li
     [
         ("", "no message logged"),
         ("panic: runtime error: index out of range", "index out of range"),
-        ("etcd.service: Failed with result 'oom-kill'.", "killed by the OOM killer"),
+        ("etcd.service: Failed with result 'oom-kill'.", "killed by the kernel OOM killer"),
         ("etcd.service: Main process exited, code=killed, status=9/KILL", "9/KILL"),
     ],
 )
@@ -181,10 +181,10 @@ def test_an_unknown_cause_comes_with_what_was_seen_what_is_sound_and_what_was_no
     assert said.startswith(
         "etcd is unhealthy, but doctor could not determine the cause. Observed symptoms: SEEN: 3 elections"
     )
-    assert 'cp2: 3 times "request cluster ID mismatch", last at 18:13 UTC' in said
+    assert 'cp2: "request cluster ID mismatch" 3 times, last at 18:13 UTC' in said
     background = diagnose_with(checks.ALL, unstable).background
     assert background.fine == ("disk speed", "disk space", "quota", "certificates", "clock")
-    assert background.log == '3 times "request cluster ID mismatch" on cp2, last at 18:13 UTC'
+    assert background.log == '"request cluster ID mismatch" logged 3 times on cp2, last at 18:13 UTC'
     assert background.unread == ("the etcd log on cp1 and cp3",)
 
 

@@ -74,7 +74,7 @@ ILL = {
     "slowest: Authenticate": logged((9, LOGIN), (6, LOGIN), (3, LOGIN)),
     "Authenticate requests take about 2 s": calls("etcdserverpb.Auth", "Authenticate", waiting=10),
     "30 of 30 Put requests failed": calls("etcdserverpb.KV", "Put", code="Unavailable"),
-    "21 of 21 syncs": watched(Counters(syncs=21, syncs_over_250ms=21)),
+    "21 of 21 fsyncs": watched(Counters(syncs=21, syncs_over_250ms=21)),
 }
 ORDINARY = {
     "clients hang up": gained({"failed_writes": 3}),
@@ -188,6 +188,6 @@ def test_the_starts_that_the_metrics_show_before_a_repair_are_no_symptom() -> No
 
 def test_the_remedy_of_a_warning_stands_right_below_it_and_the_last_line_does_not_repeat_it() -> None:
     clock = screen(replace(TRIGGERS["clock-unsynchronized"](), vitals=[replace(one, log=None) for one in watched()]))
-    assert "not synchronized) TO DO: install and start chrony" in clock
+    assert "not synchronised) TO DO: install and start chrony" in clock
     assert clock.endswith("NEXT: sudo timedatectl set-ntp true")
     assert "NEXT" not in screen(TRIGGERS["no-backup"]())

@@ -57,7 +57,7 @@ def test_the_second_concurrent_writer_of_a_file_is_refused(tmp_path: Path) -> No
         write_durable(DISK, final, b"quick")
         slow.write([b"and too late"])
     assert isinstance(caught.value, errors.TargetExists)
-    assert "another program" in caught.value.what
+    assert "another process" in caught.value.what
     assert final.read_bytes() == b"quick"
     assert os.listdir(tmp_path) == ["f"]
 

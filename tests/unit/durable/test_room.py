@@ -127,7 +127,7 @@ def test_a_file_in_memory_stops_when_memory_becomes_scarce(tmp_path: Path, disk:
     with NamelessFile(tmp_path) as file:
         file.require(8 * MIB, "it")
         disk.memory = 100 * MIB
-        with pytest.raises(RoomRefusedError, match="scarce"):
+        with pytest.raises(RoomRefusedError, match="memory is running low"):
             file.write(bytes(8 * MIB))
 
 

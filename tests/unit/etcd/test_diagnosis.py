@@ -59,7 +59,10 @@ def server(place: Path, names: list[str]) -> Iterator[int]:
 
 @pytest.mark.parametrize(
     ("names", "words"),
-    [([], "does not contain any DNS names or IP addresses"), (["other.example"], "issued for a different host name")],
+    [
+        ([], "does not contain any DNS names or IP addresses"),
+        (["other.example"], "issued for a different name or address"),
+    ],
 )
 def test_a_certificate_without_names_is_distinguished_from_one_with_wrong_names(
     names: list[str], words: str, tmp_path: Path

@@ -66,7 +66,7 @@ def test_learners_the_silent_and_the_corrupt_are_passed_over() -> None:
 def test_without_a_quorum_the_one_that_has_applied_most_is_taken_and_said_to_lag() -> None:
     host, why = chosen(member(2, applied=10, fault="etcdserver: no leader"), member(3, applied=20, fault="no leader"))
     assert host == "member-3"
-    assert "may be missing recent writes" in why
+    assert "may be missing the latest writes" in why
 
 
 def test_when_none_fits_each_endpoint_says_why() -> None:

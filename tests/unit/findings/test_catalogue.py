@@ -37,4 +37,5 @@ def test_an_error_has_the_default_route() -> None:
 
 
 def test_the_advice_for_missing_control_plane_files_lists_every_installation() -> None:
-    assert any(kind.remedy.endswith(", ".join(LAYOUTS)) for kind in catalogue().values())
+    *others, last = LAYOUTS
+    assert any(kind.remedy.endswith(f"{', '.join(others)} and {last}") for kind in catalogue().values())

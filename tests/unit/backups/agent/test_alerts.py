@@ -60,7 +60,7 @@ def test_the_setting_selects_the_alert_receiver(text: str, meant: Receiver) -> N
 
 @pytest.mark.parametrize("text", ["ops", "page-somebody", "https://", "https://u:p@h/", "a@b?x=1", "/bin/x 'a"])
 def test_an_invalid_alert_receiver_is_refused(text: str) -> None:
-    with pytest.raises(ValueError, match=r"web hook|neither|smtp|quotation"):
+    with pytest.raises(ValueError, match=r"webhook URL|must be an email address|smtp|quotation"):
         read_receiver(text)
 
 
@@ -92,7 +92,7 @@ def test_an_address_that_expects_good_news_is_refused(text: str) -> None:
     ],
 )
 def test_a_refused_receiver_gets_a_suggestion(text: str, hint: str) -> None:
-    with pytest.raises(ValueError, match=r"neither|smtp"):
+    with pytest.raises(ValueError, match=r"must be an email address|smtp"):
         read_receiver(text)
     assert hint in meant_receiver(text)
 
@@ -191,7 +191,7 @@ def test_a_rejected_address_is_reported_and_retried_alone(
         assert tested.status == 3
         assert "sent to ops@example.org\n" in tested.err
         assert "rejected the address: 550 no such user" in tested.err
-        assert "did not reach unknown@example.org:" in hosts.type("status").out
+        assert "was not delivered to unknown@example.org:" in hosts.type("status").out
 
         Mailbox.got.clear()
         hosts.config.write_text(hosts.config.read_text() + "a mistake")
@@ -350,7 +350,7 @@ def test_a_slow_receiver_is_given_up_and_its_token_is_not_shown(
         port = silent.getsockname()[1]
         slow = program(tmp_path / "slow", "exec sleep 60")
         for text in (f"http://127.0.0.1:{port}/TOKEN", f"{slow} --token TOKEN"):
-            with pytest.raises(errors.AlertUnsent, match=r"within 0\.1 seconds") as raised:
+            with pytest.raises(errors.AlertUnsent, match=r"timed out after 0\.1 seconds") as raised:
                 send(read_receiver(text), MESSAGE, {"PATH": "/usr/bin:/bin"})
             assert "TOKEN" not in f"{raised.value} {raised.value.__cause__}"
 
