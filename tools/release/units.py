@@ -13,7 +13,7 @@ from backstay.backups.deploy.systemd import systemd_units
 _ANY = Deployment("cluster", "", minutes=2, longest=timedelta(hours=4), state=PurePosixPath("/var/lib/backstay"))
 _CONFIGURATION = PurePosixPath("/etc/backstay/backstay.toml")
 _WRITTEN = """\
-# Written by `backstay deploy systemd`. Save it below /etc/systemd/system, then
+# Written by `backstay deploy systemd`. Save it in /etc/systemd/system, then run:
 #   systemctl daemon-reload && systemctl enable --now backstay-cluster.timer
 """
 _INSTALLED = """\
