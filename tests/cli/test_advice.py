@@ -97,7 +97,8 @@ def test_a_wrong_schedule_is_told_the_value_that_it_means(
 ) -> None:
     words = ("config", "init", "--to", "backups", "--endpoints", "http://127.0.0.1:1", "--dry-run", "--schedule")
     assert run((*words, typed), host.environment) == 2
-    assert f'next: write "{meant}"' in capsys.readouterr().err
+    next_step = capsys.readouterr().err.partition("next: ")[2]
+    assert next_step.startswith((f'write "{meant}"', f'use "{meant}"'))
     run((*words, meant), host.environment)
     assert "not a valid schedule" not in capsys.readouterr().err
 

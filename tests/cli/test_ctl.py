@@ -40,7 +40,7 @@ def ctl(etcd: Etcd, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.Monk
 
 
 CHANGES: dict[str, tuple[tuple[str, ...], str]] = {
-    "put": (("dry/a", "other"), "Would put 5 bytes at dry/a."),
+    "put": (("dry/a", "other"), "Would write 5 bytes to dry/a."),
     "del": (("dry/", "--prefix"), "Would delete 2 keys: dry/a, dry/b."),
     "txn": ((), "Would evaluate 1 conditions, then run 1 requests on success or 0 on failure."),
     "compaction": (("2",), "Would compact the history before revision 2."),
@@ -105,7 +105,7 @@ def test_a_dry_run_prints_the_action_and_changes_nothing(name: str, ctl: Ctl, et
 
 def test_a_dry_run_can_be_read_by_a_machine(ctl: Ctl) -> None:
     _, out, _ = ctl("put", "key", "value", "--dry-run", "-w", "json")
-    assert json.loads(out) == {"dry_run": True, "would": "put 5 bytes at key"}
+    assert json.loads(out) == {"dry_run": True, "would": "write 5 bytes to key"}
 
 
 def test_a_form_that_the_answer_lacks_is_refused_before_anything_is_written(ctl: Ctl, etcd: Etcd) -> None:

@@ -90,9 +90,9 @@ def test_units_name_the_configuration_where_it_will_be(
     ("words", "said"),
     [
         (["cronjob", "paymants"], "did you mean `payments`?"),
-        (["cronjob", "--state-dir", "state"], "--state-dir is not an absolute path"),
-        (["cronjob", "--metrics-dir", "/var/../etc"], "--metrics-dir is not an absolute path"),
-        (["systemd", "--program", "backstay"], "--program is not an absolute path"),
+        (["cronjob", "--state-dir", "state"], "--state-dir must be an absolute path"),
+        (["cronjob", "--metrics-dir", "/var/../etc"], "--metrics-dir must be an absolute path"),
+        (["systemd", "--program", "backstay"], "--program must be an absolute path"),
     ],
 )
 def test_mistakes_are_named(
@@ -128,7 +128,7 @@ def test_a_schedule_that_misses_the_rpo_of_the_tier_is_reported(
 @pytest.mark.parametrize(
     ("text", "said"),
     [
-        ("0 0 3 * * *", "write `0 3 * * *`"),
+        ("0 0 3 * * *", "use `0 3 * * *`"),
         ("0 25 * * *", "`25` is not a valid hour"),
         ("1h", "expected five fields"),
         ("TZ=UTC 0 3 * * *", "spec.timeZone"),

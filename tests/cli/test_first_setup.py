@@ -16,7 +16,7 @@ SLIPS = (
     ("run --config absent.toml --cluster=eu --once --cluster us", "only the last value is used"),
     ("config init --schedule nightly", 'use "0 2 * * *" to run every night'),
     ("retention plan near --keep 4", "use 1d:4d to keep 4 daily backups"),
-    ("retention plan near --keep 6mo:1w,1y:1mo", "write 1w:6mo"),
+    ("retention plan near --keep 6mo:1w,1y:1mo", "use 1w:6mo"),
 )
 
 

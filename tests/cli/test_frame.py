@@ -18,7 +18,7 @@ def test_the_full_help_lists_commands_under_their_headings(capsys: pytest.Captur
     assert line("--help-all") == 0
     out = capsys.readouterr().out
     assert "Snapshots:\n  snapshot status  Do as etcd does\n" in out
-    assert "Look inside:\n  look             Look at what was given\n" in out
+    assert "Inspect data:\n  look             Look at what was given\n" in out
     assert "--endpoints " not in out.partition("Options:")[2]
 
 

@@ -209,7 +209,7 @@ def test_a_dash_or_a_format_is_not_taken_for_a_path_to_write(path: str, name: st
     if (path, value) == ("kube export", "-"):
         parse(ROOT, line(value))
         return
-    with pytest.raises(click.BadParameter, match=f"write ./{value}"):
+    with pytest.raises(click.BadParameter, match=f"specify ./{value}"):
         parse(ROOT, line(value))
 
 

@@ -199,7 +199,7 @@ def test_a_missing_object_is_searched_for_elsewhere(tmp_path: Path, capsys: pyte
     assert "did you mean nginx-" in shell.get("pod nginx", status=1)
     assert "did you mean my-config?" in shell.get("cm my-confg", status=1)
     gone = shell.get("secret db-credentials -n production", status=1)
-    found = re.search(r"it was deleted at revision \d+: --revision (\d+) shows it", gone)
+    found = re.search(r"it was deleted at revision \d+; use --revision (\d+) to view it", gone)
     assert found is not None, gone
     assert shell.get(f"secret db-credentials -n production -o name --revision {found[1]}") == "secret/db-credentials\n"
 

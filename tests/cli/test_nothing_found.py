@@ -1,6 +1,7 @@
 """Nothing found is not nothing there: what a source holds instead is said, and what is not known is still listed and named."""
 
 import json
+import re
 from pathlib import Path
 
 import pytest
@@ -137,7 +138,7 @@ def test_a_cluster_without_backups_is_distinguished_from_an_empty_repository(
     for command, status in (("list", 0), ("retention plan", 0), ("status", 0), ("show", 5)):
         capsys.readouterr()
         assert run([*command.split(), place, "--cluster", "shpo"], state) == status
-        assert " of shop" in capsys.readouterr().err
+        assert re.search("(available clusters:|contains backups of) shop", capsys.readouterr().err)
 
 
 def test_a_configuration_without_clusters_is_not_quietly_well(
@@ -145,4 +146,4 @@ def test_a_configuration_without_clusters_is_not_quietly_well(
 ) -> None:
     (tmp_path / "backstay.toml").write_text("")
     assert run(["status", "--config", str(tmp_path / "backstay.toml")], {}) == 0
-    assert "has no cluster" in capsys.readouterr().err
+    assert "does not define any clusters" in capsys.readouterr().err

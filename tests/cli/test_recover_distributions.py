@@ -560,7 +560,7 @@ def test_a_laptop_is_told_in_which_container_its_etcd_runs(
         file.write_text(json.dumps({"Name": f"/{name}", "State": {"Running": runs}, "Config": {"Labels": labels}}))
     assert run(words, {"BACKSTAY_HOST_ROOT": str(tmp_path), "HOME": str(tmp_path)}) != 0
     said = " ".join("".join(capsys.readouterr()).split())
-    assert "inside the container node," in said
+    assert "inside container node," in said
     assert "#kind-and-minikube" in said
 
 

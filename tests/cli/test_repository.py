@@ -153,7 +153,7 @@ def test_init_is_refused_if_the_recovery_kit_would_be_unreadable(cli: Repository
     with Path("/dev/full").open("w") as full:
         done = subprocess.run(command, stdout=full, stderr=subprocess.PIPE, env={"BACKSTAY_STATE_DIR": str(cli.state)})
     assert done.returncode != 0
-    assert b"wrote secret keys to `" + bytes(cli.key) + b"` before the error" in done.stderr
+    assert b"wrote private keys to `" + bytes(cli.key) + b"` before the error" in done.stderr
     assert not (cli.place / "backstay.json").exists()
 
 
@@ -258,7 +258,7 @@ def test_a_junk_object_does_not_block_a_backup_that_is_selected_by_name(cli: Rep
     assert cli.run(*words, cli.directory / "latest.db") == 4
     assert not (cli.directory / "latest.db").exists()
     assert cli.run(*words, cli.directory / "named.db", "--at", first["id"]) == 0
-    assert "is damaged" in cli.err
+    assert "the repository is corrupt" in cli.err
     assert (cli.directory / "named.db").exists()
 
 
@@ -402,7 +402,7 @@ def test_a_world_readable_identity_gets_a_warning(cli: RepositoryCli) -> None:
     assert "readable by all users" not in cli.err
     cli.key.chmod(0o644)
     assert cli.run("list", cli.place, "-i", cli.key) == 0
-    assert f"`{cli.key}`; set the file permissions to 0600" in cli.err
+    assert f"`{cli.key}` is readable by all users on this host; set the file permissions to 0600" in cli.err
 
 
 @pytest.mark.parametrize("said", ["flags", "configuration"])

@@ -213,7 +213,7 @@ def test_names_that_readers_would_reject_are_refused_before_anything_is_written(
         ("init", cli.directory / "new", "--writer", "x" * 101, "--recovery-kit", cli.directory / "new.kit"),
     ):
         assert cli.run(*arguments) == 2, arguments
-        assert "cannot be" in cli.err
+        assert "is not a valid" in cli.err
     assert stored(cli) == before
     assert not (cli.directory / "new.kit").exists()
     assert cli.run("list", cli.place) == 0
@@ -240,7 +240,7 @@ def test_the_result_is_printed_even_if_the_storage_cannot_record_it(cli: Reposit
     assert cli.run("drill", cli.place, "-i", cli.key, PATH="") == 3
     assert "was restored and verified" in cli.out and "not stored" in cli.out
     assert cli.run("recipient", "test", cli.place, "-i", cli.key) == 0
-    assert "opens" in cli.out and "was not stored" in cli.err
+    assert "decrypts" in cli.out and "was not stored" in cli.err
 
 
 def test_a_root_key_that_cannot_be_read_is_not_called_an_identity(cli: RepositoryCli) -> None:

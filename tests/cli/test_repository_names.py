@@ -64,7 +64,7 @@ def test_a_name_selects_location_state_identity_and_cluster(root: Path, capsys: 
     (listed,) = answer(capsys, "list", "near")
     assert listed["sealed"]
     _, said = say(capsys, "restore", "near", "--to", root / "restored.db", status=7)
-    assert "give operator.key or the recovery kit" in said
+    assert "specify operator.key or this repository's recovery kit" in said
     assert answer(capsys, "verify", "near", "--identity", root / "elsewhere")["points"]
 
 
@@ -120,7 +120,7 @@ def test_retention_of_a_name_goes_by_the_tier_of_its_cluster_unless_a_rule_is_gi
     answer(capsys, "backup", "near", "--from", small_history().file(root / "1.db"))
     plan = answer(capsys, "retention", "plan", "near")
     assert plan["policy"].startswith("rules 15m:90d; all within 7 days")
-    assert plan["policy_from"].startswith("the tier critical of eu in ")
+    assert plan["policy_from"].startswith("tier critical of cluster eu in ")
     shorter = answer(capsys, "retention", "plan", "near", "--all-within", "2d", "--minimum-points", "5")
     assert shorter["policy"].startswith("rules 15m:90d; all within 2 days, 0:00:00; points 5")
     own = answer(capsys, "retention", "plan", "near", "--keep", "1d:30d")

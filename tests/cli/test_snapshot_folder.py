@@ -113,7 +113,7 @@ def test_at_chooses_among_the_good_files(cli: RepositoryCli, inherited: Path, at
 
 def test_a_day_without_a_good_file_is_refused(cli: RepositoryCli, inherited: Path) -> None:
     assert cli.run("keys", inherited, "--at", "2024-11-04") != 0
-    assert "etcd-20241104-020000.db is corrupt" in cli.err
+    assert "etcd-20241104-020000.db is damaged" in cli.err
 
 
 def test_the_data_orders_files_whose_times_a_copy_has_reset(cli: RepositoryCli, cron: Cron) -> None:
@@ -143,7 +143,7 @@ def test_after_a_restore_only_dates_tell_the_newest_file(cli: RepositoryCli, cro
     cron.save(4, name)
     if is_dated:
         assert day_read(cli, cron.folder) == 4
-        assert f"the older {before.name} has revision 5" in cli.err
+        assert f"the older {before.name} is at revision 5" in cli.err
     else:
         assert cli.run("keys", cron.folder) == 2
         assert "cannot determine the latest snapshot" in cli.err

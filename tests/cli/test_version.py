@@ -19,7 +19,10 @@ def test_the_extension_is_named_unless_it_is_absent_or_turned_off() -> None:
     assert (answer["implementation"], answer["reason"]) == (native.IMPLEMENTATION, native.absent or "")
     off = json.loads(run("version", "-o", "json", **{native.SWITCH: "0"}).stdout)
     assert (off["implementation"], off["reason"]) == ("python", "the extension is disabled by BACKSTAY_NATIVE=0")
-    assert "implementation: python (BACKSTAY_NATIVE=0 turns" in run("version", **{native.SWITCH: "0"}).stdout
+    assert (
+        "implementation: python (the extension is disabled by BACKSTAY_NATIVE=0)"
+        in run("version", **{native.SWITCH: "0"}).stdout
+    )
 
 
 @pytest.mark.slow

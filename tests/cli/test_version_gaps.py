@@ -130,7 +130,7 @@ def test_a_writer_compacts_up_to_a_version_that_etcd_has_miscounted(
 ) -> None:
     write(cli, snapshot_with(MISCOUNTED, tmp_path / "gap.db"), tmp_path / "new")
     assert content(tmp_path / "new") == (MISCOUNTED[1:], 10)
-    assert "incorrect version number for a key at revision 10" in cli.out + cli.err
+    assert "before revision 10 was omitted because it contains a key with an incorrect version" in cli.out + cli.err
 
 
 @pytest.mark.parametrize("records", [MISCOUNTED, MISCOUNTED_LATER])

@@ -93,7 +93,7 @@ def test_the_end_of_asyncio_run_releases_the_lock_of_a_task(server: EtcdProcess,
 
 
 def test_a_lease_outside_its_block_writes_no_key_that_never_expires(client: Etcd) -> None:
-    with pytest.raises(errors.BackstayError, match="not granted"):
+    with pytest.raises(errors.BackstayError, match="has not been granted"):
         client.put("forever", "", lease=client.lease(5))
     assert client.get("forever") is None
 

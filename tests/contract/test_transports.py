@@ -345,7 +345,7 @@ def test_a_journal_that_fails_ends_the_wait_with_the_reason(transports: Transpor
             put = channel.unary_unary(PATHS[Op.PUT])(rpc.PutRequest(key=b"k").SerializeToString(), timeout=SECONDS)
             await _until(lambda: bool(journal.submitted))
             journal.fail()
-            with pytest.raises(Exception, match="can no longer write to its WAL"):
+            with pytest.raises(Exception, match="can no longer write to its write-ahead log"):
                 await served.server.wait()
             await served.server.stop(0)
             with pytest.raises(grpc.aio.AioRpcError) as caught:

@@ -124,7 +124,7 @@ def test_a_field_of_a_later_release_is_rejected_or_ignored_at_every_depth(kind: 
         if isinstance(value, dict) and NOT_UTF8 not in value:
             newer = replaced(stored, location, value | {"of_tomorrow": 1})
             assert from_json(kind, newer, ignores_unknown=True) == from_json(kind, stored)
-            with pytest.raises(ValueError, match="unknown field `of_tomorrow`"):
+            with pytest.raises(ValueError, match="unknown field: `of_tomorrow`"):
                 from_json(kind, newer)
 
 

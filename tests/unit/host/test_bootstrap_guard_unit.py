@@ -94,7 +94,7 @@ def test_kubespray_is_guarded_in_the_file_that_docker_reads_and_that_its_reset_d
 def test_flags_are_not_added_to_a_script_that_sets_their_variables(tmp_path: Path) -> None:
     script = '#!/bin/sh\nexport ETCD_INITIAL_CLUSTER_STATE=new\nexec /opt/etcd --name cp1 "$@"\n'
     kubespray.write(tmp_path, {f"/{PLACE}": "[Service]\nExecStart=/usr/bin/etcd\n", "/usr/bin/etcd": script})
-    with pytest.raises(ValueError, match="by hand"):
+    with pytest.raises(ValueError, match="manually"):
         guard_unit(HostFiles(tmp_path), UNIT, "cp1", URLS, LocalDisk())
 
 
@@ -102,7 +102,7 @@ def test_an_ineffective_bootstrap_guard_leaves_no_files(tmp_path: Path) -> None:
     unit = tmp_path / PLACE
     unit.parent.mkdir(parents=True)
     unit.write_text("[Service]\nEnvironment='OPTIONS=--initial-cluster-state=new'\nExecStart=/usr/bin/etcd $OPTIONS\n")
-    with pytest.raises(ValueError, match="by hand"):
+    with pytest.raises(ValueError, match="manually"):
         guard_unit(HostFiles(tmp_path), UNIT, "cp1", URLS, LocalDisk())
     assert not list((tmp_path / f"{PLACE}.d").iterdir())
 

@@ -132,7 +132,7 @@ def test_a_process_of_unknown_origin_is_named_and_gets_no_signal(node: Node) -> 
     member = node.member("pod")
     member.stop()
     member.terminate()
-    with pytest.raises(errors.ComponentStuck, match=r"whether process 7 is part of .* is unknown"):
+    with pytest.raises(errors.ComponentStuck, match=r"could not determine whether process 7 is part of"):
         member.wait_stopped(timeout=5, kill_after=0)
     assert node.running
 

@@ -51,7 +51,7 @@ def test_a_request_is_neither_redirected_nor_repeated(status: int) -> None:
 def test_the_size_of_a_response_is_limited() -> None:
     with responding(200, {}, bytes(LARGEST_ANSWER), []) as address:
         assert len(exchange("GET", address, b"", {}).body) == LARGEST_ANSWER
-    with responding(200, {}, bytes(LARGEST_ANSWER + 1), []) as address, pytest.raises(NoAnswer, match="too long"):
+    with responding(200, {}, bytes(LARGEST_ANSWER + 1), []) as address, pytest.raises(NoAnswer, match="too large"):
         exchange("GET", address, b"", {})
 
 

@@ -146,7 +146,7 @@ def test_several_files_are_merged_and_the_first_entry_counts(tmp_path: Path) -> 
     [
         ("a: [", "cannot be read"), ("[]", "not a kubeconfig"), ("{}", "no context is selected"),
         ("current-context: a\ncontexts: [{name: b}]", "the context 'a' does not exist in the kubeconfig"),
-        ("current-context: a\ncontexts: [{name: a, context: {cluster: b}}]\nclusters: [{name: c}]", "names the cluster 'b'"),
+        ("current-context: a\ncontexts: [{name: a, context: {cluster: b}}]\nclusters: [{name: c}]", "refers to the cluster 'b'"),
         ("current-context: a\ncontexts: [{name: a, context: {}}]", "cannot be used"),
         ("current-context: 3\ncontexts: 7\nclusters: {a: b}", "the context '3' does not exist in the kubeconfig"),
     ],

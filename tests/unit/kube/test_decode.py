@@ -120,7 +120,7 @@ def test_an_unknown_field_is_noted_and_passed_over() -> None:
 def test_text_that_is_not_utf_8_is_shown_and_noted() -> None:
     found = decoder().decode(pod(spec=bytes_field(10, b"no\xffde")))
     assert found.json is not None and found.json["spec"]["nodeName"] == "no\ufffdde"
-    assert found.notes == ("core.v1.PodSpec.nodeName is not UTF-8",)
+    assert found.notes == ("core.v1.PodSpec.nodeName is not valid UTF-8",)
 
 
 def test_an_unknown_type_shows_its_metadata_and_its_fields_by_number() -> None:

@@ -107,7 +107,7 @@ def test_a_free_volume_is_not_called_taken(tmp_path: Path, capsys: pytest.Captur
     held = {"namespace": "shop", "name": "data", "uid": "old"}
     assert run(["kube", "export", str(store(claimRef=held)), "-o", "-"], {}) == 0
     assert (
-        "waits: disk; to bind a volume to its new PVC and keep its data, remove the uid from its spec.claimRef"
+        "will remain pending: disk; to bind a volume to its new PVC and keep its data, remove the uid from its spec.claimRef"
         in capsys.readouterr().err
     )
 

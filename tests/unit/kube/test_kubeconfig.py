@@ -64,7 +64,7 @@ def test_a_plugin_is_found_beside_the_kubeconfig_and_gets_its_extension(tmp_path
         assert (plugin.command, plugin.cluster["config"]) == (found, {"audience": "shop"})
 
 
-@pytest.mark.parametrize("reason", ["aliases", "larger than"])
+@pytest.mark.parametrize("reason", ["aliases", r"exceeds the \d+ MiB limit"])
 def test_a_file_that_would_take_for_ever_is_refused(reason: str, tmp_path: Path) -> None:
     file = tmp_path / "file"
     with file.open("w") as opened:

@@ -73,7 +73,7 @@ def test_a_merge_patch_merges_the_lists_of_built_in_types_by_name_and_replaces_o
     assert merge(pod, {"containers": changes}, is_strategic=True)["containers"] == [{"name": "c"}, {"name": "b"}]
     whole = [{"$patch": "replace"}, {"name": "c"}]
     assert merge(pod, {"containers": whole}, is_strategic=True)["containers"] == [{"name": "c"}]
-    with pytest.raises(ValueError, match="needs `name`"):
+    with pytest.raises(ValueError, match="must specify `name`"):
         merge(pod, {"containers": [{"image": "2"}]}, is_strategic=True)
 
 
@@ -118,8 +118,8 @@ def test_a_patch_file_is_read_as_people_write_and_save_it(content: str | bytes, 
         (NO_REPLICAS.replace("kind: Deployment", "labelSelector: 'a b'"), "labelSelector"),
         (NO_REPLICAS.replace("replace", "set"), "requires `op`"),
         (NO_REPLICAS.replace("/spec/replicas", "spec.replicas"), "must be a path such as"),
-        (NO_REPLICAS.replace("value", "values"), "no `value`"),
-        (NO_REPLICAS.replace("spec/", "spek/"), "it has no /spek"),
+        (NO_REPLICAS.replace("value", "values"), "is missing `value`"),
+        (NO_REPLICAS.replace("spec/", "spek/"), "/spek does not exist"),
         (
             "- {target: {}, options: {allowNameChange: true}, patch: {metadata: {name: new}}}",
             "must not change metadata.name",

@@ -43,5 +43,5 @@ def test_no_backup_goes_within_the_time_of_an_archive() -> None:
     assert (
         Tier("own", every, keep, other, other, Period.parse("14d")).retention.all_within == Period.parse("14d").length
     )
-    with pytest.raises(ValueError, match="kept for 60d"):
+    with pytest.raises(ValueError, match="retention period to 60d or more"):
         Tier("own", every, keep, other, other, Period.parse("60d"))

@@ -73,7 +73,7 @@ def test_a_host_that_rolls_back_to_an_empty_disk_bootstraps_no_cluster(work: Any
 
 def test_a_file_that_cannot_be_edited_by_line_is_left_unchanged() -> None:
     manifest = "kind: Pod\nspec:\n  containers:\n  - {name: etcd, command: [etcd, --name=cp1, --initial-cluster=a=b]}\n"
-    with pytest.raises(ValueError, match="by hand"):
+    with pytest.raises(ValueError, match="manually"):
         guarded_manifest(manifest, "cp1", URLS)
 
 

@@ -93,4 +93,7 @@ def test_an_endpoint_that_leads_elsewhere_must_be_redirected(tmp_path: Path, aut
         server.endpoint = other.url
         access = check(tmp_path, server)
     assert (access.problem, access.unrouted) == ("", other.url)
-    assert access.redirects[0].startswith(f"redirect localhost:{other.server_port} to 10.0.0.1:{server.server_port}")
+    assert access.redirects[0].startswith(
+        f"update your load balancer, DNS or virtual IP so that localhost:{other.server_port} "
+        f"points to 10.0.0.1:{server.server_port}"
+    )

@@ -75,7 +75,7 @@ def test_what_cannot_be_added_is_named(tmp_path: Path) -> None:
     keys = plan(tmp_path, of_kms, configuration("aesgcm:two:b"), [configuration("kms:cloud")])
     assert (keys.text, "the kms key `cloud`" in keys.unreadable[0]) == ("", True)
     keys = plan(tmp_path, secrets("aesgcm:one:a"), "", [configuration("aesgcm:one:a")], path="")
-    assert (keys.text, "not configured with --encryption-provider-config" in keys.unreadable[0]) == ("", True)
+    assert (keys.text, "--encryption-provider-config is not set" in keys.unreadable[0]) == ("", True)
 
 
 def test_the_file_behind_a_link_is_replaced_and_keeps_its_mode(tmp_path: Path) -> None:

@@ -49,7 +49,7 @@ def test_a_later_state_of_the_same_cluster_gives_the_exact_loss(seed: int, tmp_p
 def test_a_cluster_that_began_again_on_an_emptied_disk_gives_no_numbers(seed: int, tmp_path: Path) -> None:
     source = random.Random(seed)
     snapshot, old = aged(started(source), source), aged(started(source), source) if seed else Cluster()
-    assert "wiped disk" in loss_of(snapshot, old, tmp_path).why_unknown
+    assert loss_of(snapshot, old, tmp_path).why_unknown.endswith(("its disk was wiped", "on a wiped disk"))
 
 
 def test_a_cluster_that_went_on_from_an_earlier_backup_gives_no_numbers(tmp_path: Path) -> None:
@@ -58,7 +58,7 @@ def test_a_cluster_that_went_on_from_an_earlier_backup_gives_no_numbers(tmp_path
     snapshot.put(b"key", b"one")
     old.put(b"key", b"another")
     old.put(b"key", b"and more")
-    assert "another history" in loss_of(snapshot, old, tmp_path).why_unknown
+    assert "the history of the old data differs" in loss_of(snapshot, old, tmp_path).why_unknown
 
 
 @pytest.mark.parametrize("seed", SEEDS[:5])

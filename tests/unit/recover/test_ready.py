@@ -43,7 +43,7 @@ def test_a_refusal_while_it_starts_is_not_ready(monkeypatch: pytest.MonkeyPatch)
 
 def test_a_refusal_that_lasts_is_all_that_can_be_seen(monkeypatch: pytest.MonkeyPatch) -> None:
     result, seconds = start(monkeypatch, [None, 401])
-    assert "answered 401" in result["notes"][0]
+    assert "returned 401" in result["notes"][0]
     assert seconds >= CLOSED_SECONDS
 
 

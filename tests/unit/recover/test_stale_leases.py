@@ -42,7 +42,7 @@ def test_the_plan_names_the_keys_that_it_drops_and_those_that_it_keeps() -> None
     assert "--lease keep" in dropped
     assert kept.startswith("keeps 1 lease with 1 key (/of-86400)")
     (warning,) = lease_notices(source(30), 30, is_complete=False, keeps_all=True)
-    assert warning.startswith("keeps 1 lease with 1 key (/of-30): a lock")
+    assert warning.startswith("keeps 1 lease with 1 key (/of-30), so any lock")
     assert not list(lease_notices(source(30), 0, is_complete=True, keeps_all=False))
 
 

@@ -60,8 +60,8 @@ def test_only_the_member_at_the_address_of_the_pod_is_removed() -> None:
     ("found", "why"),
     [
         (members(c={"status": Status.RUNS}), "is not serving requests in c"),
-        (members(c={"cluster_id": 8}), "different clusters"),
-        (members(b={"status": Status.SERVES, "cluster_id": 8}), "different clusters"),
+        (members(c={"cluster_id": 8}), "different etcd clusters"),
+        (members(b={"status": Status.SERVES, "cluster_id": 8}), "different etcd clusters"),
         (members(b={"peer_urls": (URLS["c"],)}), "do not match the remaining etcd members"),
         (
             members(a={"lists": (*LISTED, Member(4, ("http://d:2380",), "d"))}),

@@ -103,7 +103,7 @@ def test_an_older_object_of_the_same_name_does_not_stand_in() -> None:
 
 def test_an_encrypted_namespace_is_refused_with_a_state_that_is_certain() -> None:
     repo = backed_up((NAMESPACE, ENCRYPTED), (POD, b"1"), (NAMESPACE, ENCRYPTED), (POD, None), (NAMESPACE, None))
-    with pytest.raises(errors.PointNotFound, match="cannot tell") as raised:
+    with pytest.raises(errors.PointNotFound, match="cannot determine when the deletion") as raised:
         found(repo)
     assert "@3` is known to precede the deletion" in raised.value.next_step
 

@@ -63,7 +63,7 @@ def test_what_the_newest_backup_answers_needs_no_key(nights: Nights, at: str) ->
 
 @pytest.mark.parametrize("at", ["7", "night1", "before-delete:gone-1"])
 def test_what_only_an_older_backup_has_is_not_called_absent(nights: Nights, at: str) -> None:
-    with pytest.raises(errors.KeyUnavailable, match="requires a private key"):
+    with pytest.raises(errors.KeyUnavailable, match="a private key is required to"):
         nights.chosen(at)
     assert nights.chosen(at, has_key=True).point == nights.points[1]
 

@@ -98,7 +98,10 @@ def test_failed_discovery_names_the_searched_locations(host: Host) -> None:
 
 @pytest.mark.parametrize(
     ("configured", "why", "step"),
-    [("", "in SQLite", "`cluster-init: true`"), ("cluster-init: true", "has not started", "restart k3s.service")],
+    [
+        ("", "in SQLite", "`cluster-init: true`"),
+        ("cluster-init: true", "has not yet been started", "restart k3s.service"),
+    ],
 )
 def test_a_k3s_without_etcd_is_named(host: Host, configured: str, why: str, step: str) -> None:
     host.write({"var/lib/rancher/k3s/server/db/state.db": "", "etc/rancher/k3s/config.yaml": configured})

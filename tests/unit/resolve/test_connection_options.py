@@ -90,8 +90,8 @@ def test_durations(text: str, seconds: float) -> None:
 
 @pytest.mark.parametrize(
     ("text", "why"),
-    [("", "not a duration"), ("5", "no unit"), ("1m30", "no unit"), ("-5s", "negative"), ("5 s", "not a duration"),
-     ("s", "not a duration"), ("5d", "not a duration")],
+    [("", "not a valid duration"), ("5", "missing a unit"), ("1m30", "missing a unit"), ("-5s", "negative"),
+    ("5 s", "not a valid duration"), ("s", "not a valid duration"), ("5d", "not a valid duration")],
 )  # fmt: skip
 def test_an_invalid_duration_is_refused(text: str, why: str) -> None:
     with pytest.raises(ValueError, match=why):
@@ -102,10 +102,10 @@ def test_between_endpoints_and_discovery_srv_the_higher_precedence_wins_with_a_w
     both = {"ETCDCTL_ENDPOINTS": "a:1", "ETCDCTL_DISCOVERY_SRV": "etcd.test"}
     by_variables = resolve({}, both)
     assert (by_variables.endpoints, by_variables.discovery_srv) == (None, "etcd.test")
-    assert by_variables.remarks == ("ETCDCTL_ENDPOINTS is ignored, because ETCDCTL_DISCOVERY_SRV is given",)
+    assert by_variables.remarks == ("ETCDCTL_ENDPOINTS is ignored because ETCDCTL_DISCOVERY_SRV is set",)
     typed = resolve({"endpoints": ("b:2",)}, both)
     assert (typed.endpoints, typed.discovery_srv) == (("b:2",), None)
-    assert typed.remarks == ("ETCDCTL_DISCOVERY_SRV is ignored, because --endpoints is given",)
+    assert typed.remarks == ("ETCDCTL_DISCOVERY_SRV is ignored because --endpoints is set",)
 
 
 def test_a_variable_that_etcdctl_does_not_read_is_named() -> None:

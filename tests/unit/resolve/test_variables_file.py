@@ -18,9 +18,9 @@ def read(root: Path, content: bytes) -> dict[str, str]:
 @pytest.mark.parametrize(
     ("content", "cause"),
     [
-        ("A=hunter2\n".encode("utf-16"), "not UTF-8"),
+        ("A=hunter2\n".encode("utf-16"), "not valid UTF-8"),
         ("A=hunter2\n".encode("utf-16-le"), "UTF-16"),
-        ("A=hunter2\u00fc\n".encode("cp1252"), "not UTF-8"),
+        ("A=hunter2\u00fc\n".encode("cp1252"), "not valid UTF-8"),
         (b"A=hunter2 # old\n", "a trailing comment"),
         (b'A="hunter2"  # old\n', "a trailing comment"),
     ],

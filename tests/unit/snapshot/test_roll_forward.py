@@ -399,7 +399,7 @@ def test_another_record_in_the_archive_refutes_an_adopted_tail(tmp_path: Path) -
     member, backup = backed_up(tmp_path, SmallMember(members=3))
     archive = [record._replace(item=record.item._replace(value=b"other")) for record in member.state.records()][-1:]
     directory = member.directory(tmp_path / "data", commit=len(member.entries) - 1)
-    assert "the archive has a different record at revision 21" in refusal(
+    assert "the change archive has a different record at revision 21" in refusal(
         backup, directory, archive=archive, adopt_log=True
     )
 

@@ -50,7 +50,7 @@ def test_the_copied_member_does_not_answer_for_another_that_publishes_the_same_a
     other = HashSource("http://localhost:2379", OTHER_ID, answers_only_of(OTHER_ID, ask))
     report = saved(tmp_path, own=replace(own, ask=answers_only_of(own.member_id, ask)), others=(other,))
     assert [each.verdict for each in report.comparisons] == [Verdict.SAME, Verdict.NOT_COMPARED]
-    assert "a1 answers" in report.comparisons[1].why
+    assert "member a1 responded" in report.comparisons[1].why
 
 
 def test_a_member_that_does_not_confirm_its_own_file_is_refused(tmp_path: Path) -> None:

@@ -152,7 +152,7 @@ def test_another_run_with_valid_seals_is_refused(tmp_path: Path, plaintext: bool
         assert written.size == reader.size
         repo.store.put(reader.name, written.content, create_only=False)
     for seek in (seek_among([b"/050"]), None):
-        with pytest.raises(errors.ObjectDamaged, match="is damaged"):
+        with pytest.raises(errors.ObjectDamaged, match="is corrupt"):
             list(open_point(repo.repository()).records(Selection(seek=seek)))
 
 

@@ -32,8 +32,8 @@ def test_the_longest_pause_is_that_of_cron(schedule: str, pause: timedelta) -> N
         ("0 mon * * *", "`mon` is not a valid hour"),
         ("0 2 * * fri-mon", "`fri-mon` is not a valid weekday"),
         ("0 2 * * mon2", "`mon2` is not a valid weekday"),
-        ("0 4 * * ? *", "write `0 4 * * ?`"),
-        ("0 0 4 * * *", "write `0 4 * * *`"),
+        ("0 4 * * ? *", "use `0 4 * * ?`"),
+        ("0 0 4 * * *", "use `0 4 * * *`"),
     ],
 )
 def test_schedules_that_kubernetes_refuses_are_refused_with_a_reason(schedule: str, said: str) -> None:

@@ -175,8 +175,8 @@ def test_a_choice_counts_values_and_not_the_revisions_at_which_they_were_written
         Source.of_member(host, fingerprint(writes)) for host, writes in (("cp1", ("a", "b")), ("cp3", ("b", "c", "a")))
     )
     assert [describe(source, (one, other)).rpartition("; ")[2] for source in (one, other)] == [
-        "all of them are also in the other sources",
-        "the other sources are missing 1 of them or have different values",
+        "none unique to this source",
+        "1 unique to this source",
     ]
     one, other = replace(one, values=array("Q", [1, 2])), replace(other, values=array("Q", [1, 3, 4]))
     assert describe(one, (one, other)).endswith("; the other sources are missing 1 of them or have different values")

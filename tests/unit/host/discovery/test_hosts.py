@@ -281,7 +281,7 @@ def test_a_log_of_its_own_is_found_where_the_host_has_it(host: Host) -> None:
     found = host.kubeadm(manifest).find()
     assert found.chosen is not None
     assert found.chosen.wal_dir == host.root / "fast/one/log"
-    assert "log in" in found.reasons[0]
+    assert "WAL in" in found.reasons[0]
 
 
 def test_k3s_with_its_default_database_has_no_etcd(host: Host) -> None:

@@ -34,7 +34,7 @@ def test_plain_as_the_first_line_turns_sealing_off_and_old_values_stay_readable(
 @pytest.mark.parametrize(
     ("line", "why"),
     [
-        ("c2VjcmV0IHNlY3JldA==", "13 bytes instead of 32"),
+        ("c2VjcmV0IHNlY3JldA==", "13 bytes, expected 32"),
         ("secret!secret", "not a base64-encoded key"),
         (base64.b64encode(ONE).decode(), "listed twice"),
     ],
