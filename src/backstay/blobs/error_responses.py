@@ -98,12 +98,12 @@ def _unanswered(text: str, service: ServiceCodes, asked: Asked, why: str) -> err
     """The error for a request without an answer of the service."""
     what, where = asked.what, asked.location
     if any(address in text for address in _ROLE_ADDRESSES):
-        why = "no credentials were provided; this machine does not have an assigned role to use instead"
+        why = "no credentials were provided, and this machine does not have an assigned role that could supply them"
         return errors.StorageDenied(what, where=where, why=why, next_step=service.credentials)
     if "error sending request" in text:
         return _unconnected(text, asked, why)
     if "credential" in text.lower():
-        why = "no credentials were provided; this machine does not have an assigned role to use instead"
+        why = "no credentials were provided, and this machine does not have an assigned role that could supply them"
         return errors.StorageDenied(what, where=where, why=why, next_step=service.credentials)
     if _NOT_A_STORAGE in text:
         why = "the server at this address responded but is not a storage API; it may be a web console or a proxy"

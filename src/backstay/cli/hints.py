@@ -155,7 +155,7 @@ def _origins(environment: Mapping[str, str], kind: errors.ErrorKind) -> Iterator
         saved = with_saved_variables({}, [file])
         for name in filter(saved.get, names):
             if environment.get(name, saved[name]) == saved[name]:
-                yield f"{name} was read from {file}, unless you set it to a different value for this command"
+                yield f"{name} was read from {file}, unless you overrode it in this command's environment"
             else:
                 yield f"{name} was read from this command's environment, not from {file}"
 

@@ -67,7 +67,13 @@ def first_page() -> str:
     lines = [PURPOSE, ""]
     for title, examples in STEPS.items():
         lines += [title, *(f"  {example.line:<{width}}  {example.effect}" for example in examples)]
-    return "\n".join([*lines, "", "Training: backstay lab. Run etcd: backstay serve. Help: backstay --help."])
+    return "\n".join(
+        [
+            *lines,
+            "",
+            "Use `backstay lab` for training exercises, `backstay serve` to run an etcd server, and `backstay --help` for help.",
+        ]
+    )
 
 
 class RootGroup(LazyGroup):

@@ -106,7 +106,11 @@ class DocumentReader:
         fields = self.keys(path, table, SECTIONS["repositories"])
         plain = fields.get("form") is Form.PLAIN
         if plain and "recipients" not in table:
-            self.missing(path, "recipients", 'recipients that can decrypt its files: set recipients = ["age1..."]')
+            self.missing(
+                path,
+                "recipients",
+                'list the public keys to encrypt this repository\'s files to: set recipients = ["age1..."]',
+            )
         if "recipients" in table and ("form" not in table or fields.get("form") is Form.REPOSITORY):
             problem = "a repository's recipients are stored in the repository itself, not in this file"
             hint = 'remove `recipients` and use `backstay recipient add`, or set form = "plain"'
@@ -212,8 +216,8 @@ class DocumentReader:
                 self.note((*path, "repositories"), Wrong(problem, f"a retention period of at least {tier.every}", hint))
             if entry.requires_copy and len(whole) == 1:
                 problem = (
-                    f"`{entry.name}` is configured to delete only backups that also exist in another repository, but "
-                    "this cluster has only one repository"
+                    f"backups can be deleted from `{entry.name}` only if another repository has a copy, but this "
+                    "cluster does not have another repository"
                 )
                 hint = f"add a second repository to the cluster, or remove `requires_copy` from [repositories.{entry.name}]"
                 self.note((*path, "repositories"), Wrong(problem, "a second repository", hint))
@@ -293,7 +297,7 @@ def without_name(section: str, entries: Mapping[str, Any], known: Collection[str
     own = entries.get("name")
     name = own if isinstance(own, str) and own.isascii() and own.isalnum() else _EXAMPLES[section]
     return Wrong(
-        f"the table [{section}] contains keys but does not have a name",
+        f"the table [{section}] contains settings, but its header is missing a name",
         f"a table [{section}.NAME]",
         f"use the header [{section}.{name}]",
     )

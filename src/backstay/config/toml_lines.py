@@ -71,7 +71,7 @@ def _dotted(text: str, position: int) -> tuple[KeyPath, int]:
     while True:
         part = _PART.match(text, position)
         if part is None:
-            raise ValueError(f"a key is missing at character {position + 1} of the file")
+            raise ValueError(f"invalid TOML: a key is missing at character {position + 1} of the file")
         basic, literal, bare = part.groups()
         parts.append(_ESCAPE.sub(_unescaped, basic) if basic is not None else literal if literal is not None else bare)
         position = part.end()

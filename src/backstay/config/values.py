@@ -319,7 +319,7 @@ def _without_variable(written: str, checked: str) -> str:
     If the path `checked` exists, it has this name: earlier releases have saved backups and signing keys there, and must go on.
     """
     if (found := _VARIABLE.search(written)) and not os.path.exists(checked):
-        problem = f"{shown(written)} contains a variable at `{found[0]}`, but backstay does not expand variables"
+        problem = f"{shown(written)} contains a variable (`{found[0]}`), but backstay does not expand variables"
         raise Wrong(problem, "a location without variables", "replace the variable with its value")
     return written
 
@@ -360,7 +360,7 @@ def user(value: object) -> str:
         raise Wrong(
             "the value contains a password",
             "only the user name",
-            f'use "{known}" and set the password in the environment variable BACKSTAY_PASSWORD',
+            f'set the user name to "{known}" and put the password in the environment variable BACKSTAY_PASSWORD',
         )
     return written
 

@@ -72,7 +72,9 @@ def archived_deletions(
     if incident.undone:
         notices.append(_notice_of_undone(visit, incident))
     elif not incident.missing and visit.named(incident.before) != first:
-        visit.remark("All retained backups were searched, and no objects are currently missing.")
+        visit.remark(
+            "A search of all retained backups did not find any deleted objects that are still missing from the cluster."
+        )
     return notices
 
 

@@ -152,7 +152,7 @@ def decode_header(data: bytes, where: str) -> Header:
 def decode_trailer(data: bytes, size: int, where: str) -> Trailer:
     """The trailer in the last 20 bytes of an object of `size` bytes. Raises `ObjectDamaged`."""
     if len(data) != TRAILER_SIZE or size < HEADER_SIZE + LENGTH_SIZE + TAG_SIZE + TRAILER_SIZE:
-        raise damaged(where, f"it is only {size} bytes long, which is below the minimum object size")
+        raise damaged(where, f"it is only {size} bytes long, which is too short to be a valid repository file")
     offset, length, number, magic = _TRAILER.unpack(data)
     if magic != TRAILER_MAGIC or offset < HEADER_SIZE or offset + LENGTH_SIZE + length + TRAILER_SIZE != size:
         raise damaged(where, "its trailer is invalid, so it has been truncated or modified")
@@ -210,8 +210,7 @@ class SealReader:
         if not hmac.compare_digest(commitment, header.commitment) or prefix != header.prefix:
             raise damaged(
                 where,
-                "the object does not match its encryption key, which means that either the object or the stored key "
-                "has been modified",
+                "the file does not match its encryption key, so either the file or the stored key has been modified",
             )
         self._opener = _Sealer(header.suite, key, prefix, header.image)
         self._where = where
@@ -220,7 +219,9 @@ class SealReader:
         """The content of frame `number`; `sealed` are its bytes without the length. Raises `ObjectDamaged`."""
         content = self._opener.open(number, sealed, is_last) if len(sealed) >= TAG_SIZE else None
         if content is None:
-            raise damaged(self._where, f"part {number} of the object has been modified or moved")
+            raise damaged(
+                self._where, f"encrypted block {number} of the file has been modified or is in the wrong position"
+            )
         return content
 
 

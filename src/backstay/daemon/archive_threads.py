@@ -222,7 +222,8 @@ class _Reports:
         """Report a new backup, which was needed because the archive could not continue."""
         self._holes += 1
         self._reporter.note(
-            f"archiving of {self._cluster} to repository {self.copy} continues from the new backup {point}"
+            f"continuous archiving of {self._cluster} to repository {self.copy} has resumed, starting from the new "
+            f"backup {point}"
         )
 
     def status(self, status: FollowerStatus) -> None:

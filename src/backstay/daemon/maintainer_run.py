@@ -50,7 +50,8 @@ class MaintainerRun(BaseRun):
         now = self._clock.now()
         if (end := pause_end(self._memory, now)) is not None:
             self._reporter.warn(
-                f"maintenance is postponed until {end:%Y-%m-%d %H:%M} UTC because the previous runs failed"
+                f"repository maintenance is postponed until {end:%Y-%m-%d %H:%M} UTC because the previous maintenance "
+                "runs failed"
             )
             self._has_warned = True
             return MaintenanceReport(self._cluster.name, started=now, seconds=0, outcomes=(), memory=self._memory)

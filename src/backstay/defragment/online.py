@@ -134,7 +134,9 @@ def _defragment(options: ConnectionOptions, turn: Turn, clock: Clock, *, must_fo
         status = client.maintenance.status()
         if must_follow and status.is_leader:
             raise errors.DefragmentRefused(
-                f"member {turn.name} is the leader, and this host cannot check its disk space", where=str(turn.endpoint)
+                f"member {turn.name} cannot be defragmented while it is the leader, because this host cannot check "
+                "its disk space",
+                where=str(turn.endpoint),
             )
         if turn.member_id not in (None, status.header.member_id):
             raise errors.DefragmentRefused(

@@ -35,7 +35,10 @@ class Skip(Enum):
 
     LITTLE_TO_RECLAIM = "it has little reclaimable space"
     NO_SPACE = "its disk does not have enough space for a copy of its database"
-    UNKNOWN_DISK = "this host cannot check the member's disk space, and there is no other member to take over as leader"
+    UNKNOWN_DISK = (
+        "the member's free disk space cannot be checked from this host, and the cluster has no other member that "
+        "could take over"
+    )
 
 
 def require_safe(planned: Round, rules: Rules) -> None:

@@ -56,7 +56,7 @@ def restore(facts: Facts) -> Advice:
             return join(facts, kept[0])
         case verdicts.Healthy() if strays := [member for member in missing if member.serves]:
             task: str = advice(
-                "{}rejoin {} to this cluster, because it has lost its data", _recover_first(facts), strays[0].name
+                "{}add {} back to this cluster, because it has lost its data", _recover_first(facts), strays[0].name
             )
             return Decision(task, _doctor_on(strays[0], facts))
         case verdicts.Choose(Conflict.MEMBERS_DIFFER, members=members):
@@ -467,8 +467,8 @@ def from_survivors(facts: Facts) -> tuple[str, Advice]:
     members = tuple(line.member for line in lines.values())
     if running := [member for member in members if member.is_running and not lacks_data(member)]:
         summary = (
-            "A majority of members are lost. doctor cannot tell which member has the latest data while etcd is "
-            f"running on {running[0].name}"
+            "A majority of members are lost. To let doctor determine which member has the latest data, etcd must "
+            f"first be stopped on {running[0].name}"
         )
         first = _next_to_stop(
             [*running, *(one for one in members if lacks_data(one) and not lines[one.name].stands_by)]
@@ -488,8 +488,8 @@ def from_survivors(facts: Facts) -> tuple[str, Advice]:
             summary = describe(verdict).capitalize()
         case verdicts.Join() | verdicts.Refusing() | verdicts.Healthy():
             summary = (
-                "The --seen options show that some members are still accepting requests, so you do not need to "
-                "create a new cluster"
+                "According to the summaries passed with --seen, some members are still accepting requests, so you do "
+                "not need to create a new cluster"
             )
         case _:
             assert_never(verdict)
@@ -499,7 +499,7 @@ def from_survivors(facts: Facts) -> tuple[str, Advice]:
 def _bootstrap_by_hand(chosen: Survivor, lines: Sequence[Survivor], facts: Facts) -> tuple[str, Advice]:
     """The next step to create the cluster on the host of `chosen`: the vote of another host, or the recovery itself."""
     host = "this host" if chosen is facts.survivors[0] else chosen.name
-    summary = f"The cluster has lost quorum. The best remaining data is on {host}"
+    summary = f"The cluster has lost quorum. The best surviving copy of the data is on {host}"
     if not chosen.is_whole:
         summary = "None of the members has intact data, so the cluster must be restored from a backup"
     others = {line.name: line for line in lines if line is not chosen}
@@ -547,8 +547,8 @@ def _continue_on(facts: Facts, other: MemberState) -> Command:
     stand_by = suggest(OWN, "sudo backstay recover --stand-by --for {}", other.name)
     gone = options("--gone", [name for name in map(name_of, other.lists) if name != other.name])
     why = advice(
-        "{}restart {} as a single-member cluster, because that member has all the data. Its recovery report ends "
-        "with a command to run on this host",
+        "{}restart {} as a single-member cluster, because that member has all the data. When that recovery finishes, "
+        "it prints a command to run on this host",
         _recover_first(facts),
         other.name,
     )

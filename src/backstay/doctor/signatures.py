@@ -338,7 +338,7 @@ OF_KUBELET = (
         "remove `cri` from `disabled_plugins` in the containerd configuration, or upgrade containerd", is_about_runtime=True),
     Signature(_FAILS, (".sock: connect: no such file", ".sock: connect: connection refused",
         "Cannot connect to the Docker daemon", "runtime is not running"),
-        "start the container runtime; if the runtime exits again, check its journal for the reason", is_about_runtime=True),
+        "start the container runtime; if it exits again, check its systemd journal for the cause", is_about_runtime=True),
     Signature(_FAILS, ("unknown flag: --",),
         "remove the flag from /var/lib/kubelet/kubeadm-flags.env, /etc/default/kubelet or /etc/sysconfig/kubelet"),
     Signature(_FAILS, ("client certificate ... expired", "unable to load bootstrap kubeconfig"),
@@ -381,7 +381,8 @@ OF_SERVERS = (
     Signature(SERVER_REFUSES, ("configuration value mismatch",),
         "configure this server with the same values as the other servers"),
     Signature(SERVER_REFUSES, ("unhealthy cluster", "not enough started members", "too many learner members"),
-        "run doctor on the other servers; the cluster does not accept new members while an existing member is down"),
+        "run `sudo backstay doctor` on the other servers, because the cluster does not accept new members while an "
+        "existing member is down"),
 )  # fmt: skip
 
 ALL = (*OF_ETCD, *OF_KUBELET, *OF_SERVERS)

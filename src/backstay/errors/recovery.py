@@ -33,11 +33,12 @@ class SourceUnclear(BackstayError):
         code="source-unclear",
         exit_status=ExitStatus.USAGE,
         side=Side.YOU,
-        meaning="You must choose which data to use; backstay does not choose automatically, even with --yes. This "
-        "usually happens after etcd was wiped or restored, or after many keys were deleted. `backstay recover` then "
-        "finds several backups or data directories, none of which contains all the data. You must also choose if "
-        "`recover` cannot determine whether to restore the backed-up CA or keep the current one, if the restore "
-        "point for `kube restore` is ambiguous, or if `restore` finds two clusters with the same name.",
+        meaning="You must choose which data to use; backstay does not choose automatically, even with --yes. "
+        "Usually, `backstay recover` has found several backups or data directories, none of which contains all the "
+        "data. This happens after etcd was wiped or restored, or after many keys were deleted. You must also choose "
+        "in three other cases. (1) `recover` cannot determine whether to restore the backed-up CA or keep the "
+        "current one. (2) The restore point for `kube restore` is ambiguous. (3) `restore` finds two clusters with "
+        "the same name.",
         next_step="specify the backup or data directory to recover from with `backstay recover --from SOURCE`; to "
         "compare two candidates, run `backstay kube diff A B`",
     )
@@ -186,8 +187,8 @@ class DirectoryOutdone(BackstayError):
         exit_status=ExitStatus.REFUSED,
         side=Side.YOU,
         meaning="The recovery could lose acknowledged writes, because another host has data that is missing from the "
-        "recovery source. That host either is at a later revision or has different data at the same revision. If the "
-        "revisions are equal, one of the two copies is incorrect.",
+        "recovery source. Either that host is at a later revision, or it has different data at the same revision. In "
+        "the second case, the data on that host or in the recovery source is incorrect.",
         next_step="if the other host has newer data, run the recovery there. If the revisions are equal, copy both "
         "data directories to one host and compare them with `backstay kube diff A B`. To recover from this host's "
         "data anyway, confirm with --cluster-name NAME, where NAME is the etcd member name (--name) on this host",
@@ -251,9 +252,9 @@ class RollbackRefused(BackstayError):
         "operations or only the stop. (3) This host's etcd member was permanently removed from its cluster. (4) The "
         "rollback would discard more than a day of writes, which you must confirm by typing the member name.",
         next_step="if the recovered cluster is running on another host (case 1), roll back all hosts together. First "
-        "run `sudo backstay recover --stand-by` on every host, which prints a command that contains `--rollback "
-        "--before ID`. Once all hosts have stopped, run that command on each host. In all other cases, run the "
-        "command shown in the error message",
+        "run `sudo backstay recover --stand-by` on every host. This stops the host's etcd and prints a rollback "
+        "command that contains `--rollback --before ID`. Once etcd has stopped on all hosts, run the rollback "
+        "command on each host. In all other cases, run the command shown in the error message",
     )
 
 

@@ -150,16 +150,16 @@ KIT_RELEASE_UNKNOWN = FindingKind(
     "kit-release-unknown",
     Severity.NOTE,
     "The backup does not record which etcd version the cluster was running.",
-    "record the etcd version for future restores; `backstay serve` can read the backup without this information",
+    "make a note of the etcd version for future restores; `backstay serve` can read the backup even if the version is unknown",
 )
 
 BACKUP_UNCOMPARED = FindingKind(
     "backup-uncompared",
     Severity.WARNING,
-    "etcd may have lost data while a backup host was being replaced or had lost its state directory. During that "
-    "period, etcd lost many keys, was rolled back or was replaced by a different cluster. backstay could not run its "
-    "usual data loss check, which compares each backup with the previous one. It therefore retains the earlier "
-    "backup until you release it.",
+    "etcd may have lost data: many keys disappeared, or the cluster was rolled back or replaced by a different one. "
+    "backstay normally detects data loss by comparing each backup with the previous one, but could not do so because "
+    "a backup host was being replaced or had lost its state directory at the time. backstay therefore retains the "
+    "earlier backup until you release it.",
     "compare the backup with etcd by running `sudo backstay recover --plan --identity FILE`. If no data is missing, "
     "allow the backup to expire with `backstay hold remove REPO ID --reason TEXT`. If the backup is a plain file, "
     "create an empty file named NAME.released next to it instead",

@@ -30,9 +30,9 @@ KEYS_ON_HOST = FindingKind(
     "keys-on-host",
     Severity.WARNING,
     "The recovery kit or operator.key is still stored on the host that is being backed up. You have not tested a "
-    "copy of the current keys, so you may be unable to decrypt the backups if this host is lost. This warning is "
-    "only a note during the first day after setup and once you have tested a copy. Deleting the files does not clear "
-    "the warning.",
+    "copy of the current keys, so you may be unable to decrypt the backups if this host is lost. Deleting the files "
+    "does not clear this warning. The warning is downgraded to a note once you have tested a copy. It is also shown "
+    "as a note during the first day after setup.",
     "copy the keys to another machine and test the copy by pasting or piping it into `sudo backstay recipient test "
     "--identity -` on this host. Delete the originals only after the test passes. To acknowledge the risk instead, "
     f"{ACKNOWLEDGE}",
@@ -126,9 +126,9 @@ DELETION_OVERDUE = FindingKind(
 BACKUP_LEFT_BEHIND = FindingKind(
     "backup-left-behind",
     Severity.NOTE,
-    "A host's last backup is being retained because it was never compared with a later backup. Before a backup can "
-    "expire, backstay compares it with a later one to detect data loss. This check could not run because the host "
-    "was removed or lost its state directory.",
+    "A host's last backup is being retained because it has not been checked for data loss. Before a backup can "
+    "expire, backstay compares it with a later backup to detect whether etcd has lost data. This comparison could "
+    "not run because the host was removed or lost its state directory.",
     "if etcd has not lost any data since that backup, allow the backup to expire with `backstay hold remove REPO ID "
     "--reason TEXT`",
 )
@@ -213,7 +213,7 @@ ATTEMPT_FAILED = FindingKind(
 RUN_KILLED = FindingKind(
     "run-killed",
     Severity.WARNING,
-    "A run on this host was killed before it finished.",
+    "A backstay run on this host was killed before it finished.",
     "if the run was not interrupted by a reboot, check its log; backstay may need more memory or a longer timeout",
 )
 UNIT_FAILED = FindingKind(
@@ -240,8 +240,9 @@ DEFRAGMENTATION_FAILED = FindingKind(
 DEFRAGMENTATION_SKIPPED = FindingKind(
     "defragmentation-skipped",
     Severity.WARNING,
-    "The scheduled defragmentation skipped a member that may not have enough free disk space for a copy of its "
-    "database. Either the disk is too full, or backstay could not check the free space on the cluster's only member.",
+    "The scheduled defragmentation skipped a member because it needs enough free disk space for a copy of the "
+    "member's database. Either the disk is too full, or this is the cluster's only member and backstay could not "
+    "check its free space.",
     "make sure that the member has enough disk space for a copy of its database, then run `sudo backstay defragment` "
     "on this host",
     Route(alert=None),
@@ -249,8 +250,8 @@ DEFRAGMENTATION_SKIPPED = FindingKind(
 TROUBLE_OPEN = FindingKind(
     "trouble-open",
     Severity.WARNING,
-    "The last run on a host failed to meet a requirement that is configured in backstay.toml. The requirement may "
-    "concern object lock, a recipient or the retention policy, for example.",
+    "The last backstay run on a host did not meet a requirement in backstay.toml, such as an object lock, recipient "
+    "or retention setting.",
     "fix the reported problem, then run `backstay run --now` to confirm that it is resolved",
     Route(alert=None),
 )
@@ -293,10 +294,10 @@ ARCHIVE_GAP = FindingKind(
     "archive-gap",
     Severity.WARNING,
     "The change archive has a gap because a file is missing, corrupt or forged. You cannot restore to a point in "
-    "time between the start of the gap and the next backup. `backstay status` uses this code; `backstay verify` "
-    "reports the same problem as `archive-damaged`.",
-    "run `backstay backup REPO` on the archiving host; if that host still has a local copy of the missing changes, "
-    "the new backup repairs the gap",
+    "time between the start of the gap and the next backup. `backstay status` reports this problem as `archive-gap`, "
+    "and `backstay verify` reports it as `archive-damaged`.",
+    "run `backstay backup REPO` on the host that archives changes; if that host still has a local copy of the "
+    "missing changes, the new backup repairs the gap",
 )
 
 SLOT_MISSING = FindingKind(

@@ -174,8 +174,8 @@ STORE_EXPIRES_OBJECTS = FindingKind(
 STORE_KEEPS_VERSIONS = FindingKind(
     "store-keeps-versions",
     Severity.WARNING,
-    "Versioning is enabled on the bucket, so deleted backups use space until a lifecycle rule removes them. This is "
-    "reported as a note instead of a warning if backstay cannot read the bucket's lifecycle rules.",
+    "Versioning is enabled on the bucket, so deleted backups use space until a lifecycle rule removes them. If "
+    "backstay cannot read the bucket's lifecycle rules, it reports this finding as a note instead of a warning.",
     "add a lifecycle rule that removes noncurrent versions and expired delete markers",
 )
 

@@ -165,8 +165,9 @@ ENTRY_UNKNOWN = FindingKind(
 DATABASE_MISSING = FindingKind(
     "database-missing",
     Severity.WARNING,
-    "The data directory does not contain a database. Because the WAL is complete, backstay used it to rebuild all of "
-    "the data. etcd can do the same, but refuses to start if the directory contains any Raft snapshots.",
+    "The data directory does not contain a database, so backstay rebuilt all of the data from the WAL, which is "
+    "complete. etcd can also rebuild the database from the WAL, but only if the directory does not contain any Raft "
+    "snapshots. Otherwise, etcd refuses to start.",
     "create a new data directory from this one with `backstay snapshot restore DIR --data-dir NEW`, and find out why "
     "`member/snap/db` was deleted",
 )

@@ -176,10 +176,18 @@ def _check_completeness(contents: DirectoryContents, listings: Listings) -> None
         where = f"{Folder.SNAP.value}/{DATABASE}"
         first = str(contents.segments[0][0]) if contents.segments else "missing"
         if first == FIRST_SEGMENT and not contents.raft_snapshots:
-            report(DIRECTORY_NO_DATABASE.at(where, "the file does not exist, but the WAL is available from entry 1"))
+            report(
+                DIRECTORY_NO_DATABASE.at(
+                    where, "the database file does not exist, but the WAL goes back to the first Raft entry"
+                )
+            )
         else:
             taken = f"raft snapshots: {len(contents.raft_snapshots)}"
-            report(DIRECTORY_DATABASE_LOST.at(where, f"the file does not exist; {taken}, first .wal file: {first}"))
+            report(
+                DIRECTORY_DATABASE_LOST.at(
+                    where, f"the database file does not exist ({taken}; first .wal file: {first})"
+                )
+            )
     for index, entry in contents.received_databases:
         evidence = f"this database ({entry.size} bytes) was received from the leader at Raft index {index} but is not in use yet"
         report(DIRECTORY_RECEIVED_DATABASE.at(f"{Folder.SNAP.value}/{entry.name}", evidence))

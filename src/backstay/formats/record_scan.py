@@ -253,7 +253,8 @@ class KeyspaceSurvey:
             self._report(
                 RECORD_INCONSISTENT,
                 f"revision {main}",
-                f"create revision {create} and version {version} do not match the earlier records for this key",
+                f"this record has create revision {create} and version {version}, which is inconsistent with the "
+                "earlier records for the same key",
             )
 
     def _note_gap(self, main: int, key: bytes) -> None:

@@ -76,8 +76,8 @@ class ArchiveComparison:
             return ""
         if keys.mod_revisions[at] < record.main:
             return (
-                f"a key in etcd was last modified at revision {keys.mod_revisions[at]}, but the archive shows that it "
-                f"changed at revision {record.main}"
+                f"etcd reports that a key was last modified at revision {keys.mod_revisions[at]}, but the change "
+                f"archive contains a later change to that key, at revision {record.main}"
             )
         if keys.mod_revisions[at] == record.main or keys.create_revisions[at] > record.main:
             return ""

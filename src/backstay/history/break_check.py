@@ -262,7 +262,7 @@ def _unheld_finding(found: Compared, problem: errors.BackstayError) -> Finding:
     if found.broken is None:
         return BACKUP_UNCOMPARED.at(found.new.name, f"it was not compared with the previous backup: {problem}")
     evidence = (
-        f"after this backup, {found.broken}. backstay could not place the backup on hold and will retry during the "
-        f"next run: {problem}"
+        f"after this backup was taken, {found.broken}. backstay could not place a hold on the backup to protect it "
+        f"from deletion, and will retry during the next run: {problem}"
     )
     return HISTORY_BREAK.at(found.previous, evidence)

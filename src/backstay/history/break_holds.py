@@ -20,7 +20,7 @@ lazy from backstay.history.releases import apply_recoveries
 
 _AFTER_UNHELD_BREAK = (
     "to recover the data, run `sudo backstay recover` on an etcd host. If the change was intentional, take a new "
-    "backup and then remove the hold that is placed on the previous backup"
+    "backup and then remove the hold that protects the previous backup from deletion"
 )
 
 
@@ -64,7 +64,8 @@ def unheld_findings(ledger: Ledger, host: LastBackups, place: str) -> list[Findi
         ):
             return []
     evidence = (
-        f"after backup {previous}, {why}; the next backup run will put that backup on hold to protect it from deletion"
+        f"after backup {previous} was taken, {why}; the next backup run will put that backup on hold to protect it "
+        "from deletion"
     )
     return [HISTORY_BREAK.at(place, evidence, remedy=_AFTER_UNHELD_BREAK)]
 

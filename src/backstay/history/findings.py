@@ -47,8 +47,8 @@ def uncompared_findings(
 def _uncompared_finding(place: str, kept: KeptBackup, release: str) -> Finding:
     finding = BACKUP_UNCOMPARED.at(
         place,
-        f"etcd may have lost data since {kept.name} was taken at {kept.since:%Y-%m-%d %H:%M} UTC. This could not be "
-        "confirmed because that backup has not been compared with a later one",
+        f"etcd may have lost data since {kept.name} was taken at {kept.since:%Y-%m-%d %H:%M} UTC. backstay cannot "
+        "confirm the loss because that backup has not been compared with a later one",
         remedy=advice(
             "compare the backup with etcd by running `sudo backstay recover --plan --identity FILE` on an etcd host; "
             "if no data is missing, {}",

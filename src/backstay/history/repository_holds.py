@@ -48,7 +48,7 @@ def _unreadable_finding(name: str, problem: errors.BackstayError) -> Finding:
     repair = suggest(OWN, "backstay repair {} --dry-run", name)
     return HISTORY_BREAK.at(
         name,
-        f"cannot read one of the holds, which may be protecting a backup from before a data loss: {problem}",
+        f"cannot read one of the holds; it may be protecting a backup that was taken before a data loss: {problem}",
         remedy=f"run `{repair}`",
     )
 

@@ -91,12 +91,12 @@ def left_behind(repository: Repository, catalogue: Catalogue) -> dict[str, str]:
         host = _host_of(repository, point)
         has_begun_anew = any(_takes_over(repository, first, point) for first in first_backups)
         if point.id in waiting and point.id not in held and (point.cluster in passed or has_begun_anew):
-            why = f"the host that took it, {host}, has not taken a backup since or has lost its state directory"
+            why = f"{host}, which took this backup, has either lost its state directory or not taken another backup since then"
             if point.comparison is None:
                 why = "it was imported or taken by an earlier version of backstay"
             found[point.id] = (
                 f"backup {point.id} from {point.time:%Y-%m-%d %H:%M} UTC cannot expire because no later backup was "
-                f"compared with it: {why}"
+                f"compared with it to check for data loss: {why}"
             )
         comparison = point.comparison
         if point.id not in waiting or comparison is None:

@@ -60,16 +60,16 @@ STORY = (
         ),
     ),
     Chapter(
-        "Within two minutes, the backup timer archives these changes without taking a new backup",
+        "Within two minutes, the timer archives the changes without a new backup",
         ("backstay run --once",),
     ),
     Chapter(
-        "Later, after etcd has compacted its history, an operator checks the status",
+        "After etcd has compacted its history, an operator checks the status",
         ("backstay status",),
         is_after_compaction=True,
     ),
     Chapter(
-        "Restore everything, including the new Secret, while the cluster is running",
+        "Restore everything, including the new Secret, while the cluster runs",
         (
             "backstay kube restore -n production --yes",
             "kubectl get secret new-key -n production",

@@ -125,7 +125,7 @@ def prove(lab: Lab, engine: EtcdProgram | None, tools: str, watching: Progress, 
         if untouched.held:
             raise _failed(
                 lab,
-                f"the lab's initial state is not broken as intended: {untouched.held} of its goals were already met "
+                f"the lab should start with none of its goals met, but {untouched.held} of them were already met "
                 "before the solution was run",
             )
         watching.begin("running the solution", None)

@@ -34,7 +34,7 @@ class CronSchedule:
         """The schedule in `text`. Raises `ValueError`, also for a day that never comes."""
         schedule = cls(parse_cron(text), zone)
         if not schedule._pauses:
-            raise ValueError("that day does not occur in any of the specified months")
+            raise ValueError("the specified day of the month does not occur in any of the specified months")
         return schedule
 
     def after(self, time: datetime) -> datetime:

@@ -48,5 +48,5 @@ def why_not_the_end(applied: int, revision: int, files: MemberFiles) -> str:
     names = (raft_snapshot.parse_name(path.name) for path in file_status.glob(files.database.parent, "*.snap"))
     reached = max([last, *(name.index for name in names if name is not None)])
     if applied < reached:
-        return f"the member had reached WAL entry {reached}, but only entries up to {applied} are usable"
+        return f"the member had reached WAL entry {reached}, but its data can be recovered only up to entry {applied}"
     return "" if applied == reached else f"the WAL ends at entry {reached}, but the database contains later entries"

@@ -191,7 +191,8 @@ def refuse_unnamed(losses: Sequence[RollbackLoss], typed: str) -> None:
     if any(loss.needs_name for loss in losses) and all(not typed or loss.member != typed for loss in losses):
         loss = greatest_loss(losses)
         raise errors.RollbackRefused(
-            f"nothing was changed because the data recovered on {loss.began[:10]} has been in use for more than a day",
+            f"the rollback was refused and nothing was changed, because the data recovered on {loss.began[:10]} has "
+            "been in use for more than a day",
             where=loss.id,
             why=f"a rollback would discard {loss}",
             next_step=f"to roll back anyway, add {fragment('--cluster-name {}', loss.member)}",
@@ -229,10 +230,10 @@ def ambiguous_rollback(plan: HostPlan, *, has_ended: bool) -> BackstayError:
         f"`{plan.cluster_name}` was part of an earlier recovery ({plan.id}), so you must specify whether to roll back "
         "that recovery as well",
         where=str(plan.data_directory),
-        why="rolling it back restores the data from before the recovery and discards all later writes",
+        why="rolling back that recovery restores the data from before it and discards all later writes",
         next_step=advice(
-            "to {}, run `backstay recover --resume`; to restore the older data, run `{}` here and roll back all "
-            "other hosts too",
+            "to {}, run `backstay recover --resume`. To restore the data from before that recovery instead, run `{}` "
+            "on this host and also roll back all other hosts",
             now,
             suggest(OWN, "backstay recover --rollback --before {}", plan.id),
         ),
@@ -253,8 +254,8 @@ def what_remains(plan: HostPlan) -> tuple[str, ...]:
         return ()
     join = suggest(OWN, "sudo backstay recover --join {}", next(iter(_other_hosts(plan)), Command("URL")))
     return (
-        f"{plan.cluster_name} had no data before the recovery, so etcd cannot start on it yet: after the other hosts "
-        f"have been rolled back, run `{join}` here",
+        f"{plan.cluster_name} had no data before the recovery, so etcd cannot start on it yet. Roll back the other "
+        f"hosts first, then run `{join}` on this host",
     )
 
 

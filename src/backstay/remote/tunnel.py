@@ -49,7 +49,7 @@ class Tunnel:
             )
         except OSError as problem:
             raise errors.HostRefused(
-                f"cannot listen on {at.address}, which this join uses as a tunnel to {host}",
+                f"cannot listen on {at.address}, which is needed for a tunnel to {host} while the member joins the cluster",
                 why=str(problem.strerror),
                 next_step="rerun the command when that port is free",
             ) from problem

@@ -21,7 +21,8 @@ def pack(content: bytes, level: int = LEVEL) -> bytes:
     if len(content) > LARGEST_CONTENT:
         raise errors.RecordTooLarge(
             "an etcd value is too large to back up",
-            why=f"the key and value total {size_text(len(content))}; the limit is {size_text(LARGEST_CONTENT)}",
+            why=f"the combined size of the key and value is {size_text(len(content))}; the limit is "
+            f"{size_text(LARGEST_CONTENT)}",
         )
     return zstd.compress(content, level)
 

@@ -311,9 +311,9 @@ def require_recipients(recipients: Sequence[TrustedRecipient]) -> None:
     offline = sum(recipient.offline and not recipient.is_service for recipient in recipients)
     if count < FEWEST_RECIPIENTS or not offline:
         raise errors.RecipientsTooFew(
-            f"a repository requires at least {FEWEST_RECIPIENTS} recipients. One recipient must be marked as offline, "
-            f"which means that its key is kept on paper or in a safe. This repository would have {count} in total, "
-            f"with {offline} marked as offline"
+            f"a repository requires at least {FEWEST_RECIPIENTS} recipients (keys that can decrypt the backups). One "
+            "of them must be marked as offline, which means that it is kept on paper or in a safe. This repository "
+            f"would have {count} in total, with {offline} marked as offline"
         )
 
 
@@ -336,7 +336,7 @@ def open_repository(
             raise errors.ObjectMissing(
                 f"this location contains backups, but `{object_names.DESCRIPTION}` has been deleted",
                 where=store.location,
-                why="lifecycle rules and cleanup jobs delete this file first because it is the oldest file in the repository",
+                why="this is the oldest file in the repository, so lifecycle rules and cleanup jobs delete it first",
                 next_step=advice(_RESTORE_OR_REPAIR),
             ) from problem
         raise errors.RepositoryMissing("there is no repository at this location", where=store.location) from problem

@@ -141,7 +141,7 @@ def _newest(
     if problem is None:
         return state, []
     until = f"{state.time or state.since or state.point.time:%Y-%m-%d %H:%M:%S}Z"
-    opening = f"the selected restore point is from {until}; newer changes cannot be read"
+    opening = f"the selected restore point is from {until}, and the changes made after that time cannot be read"
     if isinstance(problem, errors.KeyUnavailable):
         reason = f"{opening}: {problem.why or problem.what}; to include them, add --identity with a private key"
         return state, [Omission(reason, code=problem.kind.code)]

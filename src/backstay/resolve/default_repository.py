@@ -72,8 +72,8 @@ def name_as_source(named: Named) -> str:
         raise errors.Usage(
             f"you must specify the source because `{name}` is both a repository name and a path in the current directory",
             where=str(path.absolute()),
-            next_step="specify `latest` as the source to use the latest backup in the repository, or run the command "
-            "in another directory",
+            next_step="to use the repository's latest backup, specify `latest` as the source, or run the command "
+            "from another directory",
         )
     return name
 

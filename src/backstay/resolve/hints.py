@@ -108,7 +108,9 @@ def explain_missing_key(problem: errors.BackstayError, tried: TriedKeys) -> None
         problem.next_step = "specify an age private key, such as the recovery kit, with --identity FILE"
     elif tried.has_read and not tried.has_asked:
         problem.what = f"wrong key: {_names_of_keys(tried)} cannot decrypt this backup"
-        mistake = "the key has been replaced, belongs to another repository, or does not have access to this backup"
+        mistake = (
+            "this private key has been replaced, belongs to another repository, or does not have access to this backup"
+        )
     elif not tried.is_given and "SUDO_USER" in tried.environment:
         problem.next_step += (
             "; sudo drops environment variables such as BACKSTAY_IDENTITY unless you use --preserve-env=NAME"
@@ -120,7 +122,7 @@ def explain_missing_key(problem: errors.BackstayError, tried: TriedKeys) -> None
             "key on this host, use `--identity -` to read it from standard input"
         )
     elif configured is not None and tried.is_given:
-        problem.next_step = f"omit the identity to use `{configured}`, which is configured in backstay.toml"
+        problem.next_step = f"omit the key that you specified so that backstay uses `{configured}` from backstay.toml"
 
 
 def _names_of_keys(tried: TriedKeys) -> str:
@@ -141,7 +143,8 @@ def explain_signing_key(
         if file_status.is_file(StateDirectory(state).signing_key(repository)):
             option = fragment("--state-dir {}", state)
             problem.next_step = (
-                f"add `{option}`, because this host's signing key belongs to your regular user rather than to root"
+                f"add `{option}`, because this host's signing key is in the state directory of the user who ran sudo, "
+                "not in root's"
             )
 
 

@@ -54,12 +54,12 @@ def refuse_shared_id(configuration: Configuration, source: str, target: str) -> 
     ]
     if shared:
         raise errors.Usage(
-            f"nothing was copied because the cluster {shared[0]} backs up to both {source} and {target}",
+            f"nothing was copied because {shared[0]} already uses both {source} and {target} as backup destinations",
             why="the copy would have the same repository ID as the original, so other hosts would treat the two as "
             "one repository and falsely report a rollback",
             next_step=advice(
-                "if {} has been destroyed, recreate it with `{}`, where KIT is the recovery kit. To keep a copy of "
-                "{}, choose a location that does not receive backups",
+                "if {} has been destroyed, recreate it with `{}`, where KIT is the recovery kit. If you want a copy "
+                "of {}, copy it to a location that the cluster does not back up to",
                 target,
                 suggest(OWN, "backstay init {} --root-key KIT", target),
                 source,

@@ -284,7 +284,8 @@ def _of_configuration(fitting: Sequence[ManualEtcd], file: str) -> list[ManualEt
     other = fitting[0]
     raise errors.InstallationUnclear(
         f"the configuration `{file}` has never been used to back up the etcd instance in `{other.data_directory}`",
-        why=f"that etcd instance uses the same address, but it is backed up using {', '.join(sorted(other.configurations))}",
+        why="that etcd instance uses the same address, but its backups are configured in "
+        f"{', '.join(sorted(other.configurations))}",
         next_step=f"to use that etcd, add {fragment('--data-dir {}', other.data_directory)}. Otherwise, start your "
         "etcd as usual, even if its data directory is empty, and run the same command again",
     )
@@ -392,7 +393,7 @@ def _two_etcds(last: LastBackedUp, installed: Installation) -> errors.BackstayEr
 def _start_unknown(last: LastBackedUp, others: Sequence[Path]) -> errors.BackstayError:
     place = f"stores its data in {last.directory}" if last.directory else "stores its data in an unknown directory"
     return errors.InstallationUnclear(
-        f"the most recently backed-up etcd instance {place}, but backstay cannot determine how to start it",
+        f"the etcd instance that was backed up last {place}, but backstay cannot determine how to start that instance",
         why="the backup process did not have permission to read the etcd settings. These data directories were "
         f"recorded earlier and may be out of date: {', '.join(map(str, others))}",
         next_step="start etcd as usual. If etcd fails to start, rename its data directory and try again with an "

@@ -121,8 +121,9 @@ class RecentHistory(Closing):
             self.why_missing = _OTHER_CLUSTER
         except errors.BackstayError as problem:
             self.why_missing = (
-                f"etcd cannot be read: {problem.what}. etcd keeps deleted objects for only about five minutes, so run "
-                "this command immediately as root on a control-plane node, or add --endpoints"
+                f"cannot read from etcd: {problem.what}. Rerun this command immediately, because etcd keeps deleted "
+                "objects for only about five minutes. Either run it as root on a control-plane node or add "
+                "--endpoints"
             )
         return None
 

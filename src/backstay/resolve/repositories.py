@@ -538,9 +538,9 @@ def _require_known_to_kit(access: Access, repository: Repository) -> None:
         raise errors.RepositoryRolledBack(
             "this repository does not recognise the specified recovery kit",
             where=repository.store.location,
-            why="this may be a different repository, or it may not have been updated when the recovery kit was "
-            "replaced. It is also possible that the list of trusted hosts was rolled back, in which case the "
-            "repository may contain forged backups",
+            why="either this is a different repository, or it was not updated when the recovery kit was replaced, or "
+            "its list of trusted hosts was rolled back. If the list was rolled back, the repository may contain "
+            "forged backups",
             next_step="use another repository. If this repository was unavailable when the recovery kit was "
             "replaced, repeat the command that replaced the kit",
         )

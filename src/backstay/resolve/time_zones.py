@@ -31,7 +31,7 @@ def require_zone(text: str, now: datetime, retype: Retype) -> None:
         read_relative(text, now)
     except NotYetToday as problem:
         raise errors.Usage(
-            f"`{text}` refers to a time later today, which is in the future",
+            f"`{text}` is in the future: that time has not been reached yet today",
             why=f"it is now {now:%H:%M:%S} UTC",
             next_step=advice(
                 "check the time zone; for yesterday: {}",

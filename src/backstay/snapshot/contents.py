@@ -197,7 +197,9 @@ _DECODERS: dict[bytes, Callable[[Contents, bytes, bytes], None]] = {
 def _marker(value: bytes) -> Revision:
     key = mvcc.decode_revision(value)
     if key.tombstone or key.sub:
-        raise FormatError("a compaction marker must be a main revision without a sub revision", offset=0)
+        raise FormatError(
+            "a compaction marker must contain only a main revision, with no sub-revision or tombstone flag", offset=0
+        )
     return Revision(key.main)
 
 

@@ -52,10 +52,10 @@ def describe_closed_gaps(compact_revision: Revision, last_gap: int) -> str:
     """What users must know about a file in which gaps were closed."""
     if last_gap <= compact_revision:
         return (
-            "the compacted records were omitted because some keys skip version numbers in those records, which would "
-            "cause etcd to assign incorrect versions to those keys"
+            "the compacted records were omitted because they contain gaps in the version numbers of some keys. These "
+            "gaps would cause etcd to assign incorrect versions to those keys"
         )
     return (
         f"the history before revision {last_gap} was omitted because it contains a key with an incorrect version "
-        "number, which would cause etcd to keep assigning incorrect versions"
+        "number. If that history were kept, etcd would continue to assign incorrect versions"
     )

@@ -26,7 +26,7 @@ def why_foreign(state: StoreState, log: Log) -> str | None:
     if not log.earlier or log.earlier[-1].index != state.consistent_index:
         return None
     if _is_restored_into_new_cluster(state, log):
-        return "the database was created by a restore, but the WAL belongs to a cluster that started empty"
+        return "the database was created by a restore, but the WAL comes from a cluster that was started with no data"
     reasons = []
     for applied in applied_indexes(state):
         entries = (
@@ -41,8 +41,8 @@ def why_foreign(state: StoreState, log: Log) -> str | None:
             reasons.append(overlap.contradiction)
         elif not overlap.confirmed and overlap.unexplained >= _MANY_WRITES:
             reasons.append(
-                f"none of the last {overlap.unexplained} writes in the WAL appear in the database, although they "
-                "should have been applied"
+                f"the last {overlap.unexplained} writes in the WAL should already have been applied, but the database "
+                "does not contain any of them"
             )
         else:
             return None

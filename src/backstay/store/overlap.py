@@ -476,7 +476,9 @@ class _Survivors:
                 if fits and is_sure:
                     overlap.lowest_start = self._highest = item.mod_revision
             if is_sure and not fits:
-                overlap.contradiction = f"WAL entry {index} does not match the last record for its key"
+                overlap.contradiction = (
+                    f"WAL entry {index} does not match the latest database record for the key that the entry writes"
+                )
                 return False
             overlap.is_excused |= has_access_changed and write.is_unconditional and not fits
             overlap.missing += not fits and write.is_unconditional and outcome is _Outcome.PROBABLY_ALLOWED

@@ -144,7 +144,8 @@ class RecordLookup:
             own_number, flags, count, overflow = _HEADER(buffer, offset)
             if own_number != number or flags != layout.FLAG_LEAF:
                 raise FormatError(
-                    f"page {number} is no longer a leaf page, so the file has been modified", offset=offset
+                    f"page {number} is no longer a leaf page, which means that the file was modified while it was being read",
+                    offset=offset,
                 )
             low, high = 0, count
             first = offset + layout.HEADER_SIZE

@@ -88,7 +88,7 @@ def _a_stream_is_stored_like_bytes(store: BlobStore) -> None:
     require(store.put("stream", stream_of(content)) == len(content), "put returns the size of a stream")
     require(
         store.put("function", lambda: stream_of(content)) == len(content),
-        "put returns the number of bytes written when the input stream is supplied by a function",
+        "put must return the number of bytes written when it is given a function that returns a stream",
     )
     require(store.put("view", memoryview(content)) == len(content), "put accepts a memoryview and returns its size")
     for name in ("stream", "function", "view"):
@@ -281,7 +281,10 @@ def _a_locked_object_is_kept_until_its_date(store: BlobStore) -> None:
     is_deleted = wait_until(delete, SystemClock(), timeout=5 * LOCK_SECONDS, interval=POLL_SECONDS)
     require(is_deleted, "an object can be deleted after its lock expires")
     store.put("locked", b"2", create_only=False)
-    require(store.locked_until("locked") is None, "a new object does not inherit the lock of a deleted one")
+    require(
+        store.locked_until("locked") is None,
+        "a new object must not inherit the lock of a deleted object with the same name",
+    )
 
 
 def _the_store_describes_itself(store: BlobStore) -> None:

@@ -36,7 +36,7 @@ class Conflict(Enum):
     MEMBERS_DIFFER = "the members have inconsistent data"
     MEMBER_AHEAD = "a member has writes that are missing from the running cluster"
     BREAK = "the running cluster has lost data"
-    SOURCES = "no single copy of the data is known to contain all of the writes in the other copies"
+    SOURCES = "each copy of the data may be missing some of the writes in the other copies"
 
 
 @dataclass(frozen=True, slots=True)

@@ -126,8 +126,8 @@ def meant_receiver(text: str) -> str:
     text = text.strip()
     if _HEARTBEATS.search(text):
         return (
-            "use an email address here; to use the heartbeat URL, set up a timer that calls it whenever `backstay "
-            "status` exits with status 0"
+            "specify an email address instead. To keep using the heartbeat URL, set up a separate timer that "
+            "requests the URL whenever `backstay status` exits with status 0"
         )
     if "$" in text:
         return f"set the address in the environment variable {VARIABLE} and remove `alert`"

@@ -234,7 +234,8 @@ class RunJournal:
             descriptor = self._lock(self._paths.service_lock(own, is_maintainer=is_maintainer), waits=False)
         except errors.BackstayError as problem:
             problem.next_step = advice(
-                "leave the other process running; from cron or a timer, use `backstay run --once`"
+                "let the other backstay process keep running; to start backstay from cron or a timer, use `backstay "
+                "run --once`"
             )
             raise
         try:

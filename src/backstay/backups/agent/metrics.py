@@ -104,8 +104,8 @@ LAST_VERIFIED = Metric(
 )
 WAITING = Metric(
     "backstay_oldest_unverified_timestamp_seconds",
-    "Time of the oldest verification among the backups in the repository. Every backup has been created or verified "
-    "since this time.",
+    "Time since which every backup in the repository has been either created or verified. It is determined by the "
+    "backup that has gone longest without verification.",
     _COPY,
 )
 RTO_MEASURED = Metric(
@@ -141,8 +141,8 @@ ARCHIVE_HOLES = Metric(
 )
 TROUBLE = Metric(
     "backstay_trouble",
-    "Set to 1 for each problem that `backstay status` reports. The `code` label identifies the problem. If an error "
-    "caused the problem, the error is exported as a separate series.",
+    "Set to 1 for each problem that `backstay status` reports. The `code` label identifies the problem. If a problem "
+    "was caused by an error, that error has its own series in this metric.",
     ("cluster", "copy", "code"),
 )
 ETCD_CHECKED = Metric(
@@ -158,8 +158,8 @@ SILENCE_END = Metric(
 )
 SILENCE_SET = Metric(
     "backstay_silence_set_timestamp_seconds",
-    "Time at which the silence was last updated. If hosts report different expiry times, the most recently updated "
-    "silence takes precedence.",
+    "Time at which the alert silence (`backstay silence`) was last updated. If hosts report different expiry times "
+    "for the silence, the most recently updated one takes precedence.",
     _CLUSTER,
 )
 

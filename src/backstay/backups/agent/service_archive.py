@@ -56,7 +56,9 @@ def save_service_history(
     results = outcome(back_up) if behind else {}
     for copy in behind:
         if (problem := results if isinstance(results, errors.BackstayError) else results[copy.name]) is not None:
-            reasons[copy.name] = f"the archiving service is behind and an extra backup failed: {problem}"
+            reasons[copy.name] = (
+                f"continuous archiving has fallen behind, and an extra backup to save the latest changes failed: {problem}"
+            )
     return reasons
 
 

@@ -549,8 +549,7 @@ def _copy_findings(
         found.append(
             VERIFICATION_FAILED.at(
                 copy.name,
-                f"backup {state.failed.point} failed verification; the highest verification level that it passed is "
-                f"{state.failed.level}",
+                f"backup {state.failed.point} failed verification; it passed only the checks up to level {state.failed.level}",
             )
         )
     elif state.damaged:
@@ -609,7 +608,7 @@ def _rpo_findings(status: ClusterStatus) -> list[Finding]:
         return []
     what = f"{span_text(lost)} of writes are at risk"
     if lost <= rpo:
-        what = f"writes from the last {span_text(age)} are archived but are not in any backup"
+        what = f"writes from the last {span_text(age)} are in the change archive but are not yet in any backup"
     if unread := [copy.name for copy in status.copies if copy.state is None]:
         what = f"excluding {' and '.join(unread)}, {what}"
     remedy = advice(RUN_OR_RETIRE) if status.promised is None else ""
@@ -632,7 +631,8 @@ def _drill_findings(status: ClusterStatus, promised: Promised) -> list[Finding]:
     elif rebuilt.seconds > promised.rto.total_seconds():
         took = span_text(timedelta(seconds=rebuilt.seconds))
         evidence = (
-            f"restoring {rebuilt.point} took {took} on {rebuilt.time:%Y-%m-%d}; the RTO is {span_text(promised.rto)}"
+            f"restoring backup {rebuilt.point} took {took} on {rebuilt.time:%Y-%m-%d}, which exceeds the RTO of "
+            f"{span_text(promised.rto)}"
         )
         found.append(RTO_BREACHED.at(status.cluster, evidence))
     if rebuilt is not None and status.newest is not None and status.newest - rebuilt.time > patience + promised.every:

@@ -218,7 +218,8 @@ class TimerArchive:
             if root is None and not state.lineage(copy.cluster):  # a pod without a state would restart in every run
                 return replace(
                     before,
-                    paused="archiving must continue from a backup, but this host has no record of a suitable one",
+                    paused="continuous archiving needs a backup as its starting point, but this host has no record "
+                    "of a suitable backup",
                 )
             if root is None:
                 return self._end(
@@ -297,7 +298,7 @@ class TimerArchive:
         except (OtherHistoryError, ForkError) as end:
             return end
         except (HistoryEndsError, errors.BackstayError) as problem:
-            _log.info("etcd was not compared with the archive in %s: %s", copy.name, problem)
+            _log.info("could not compare etcd's history with the change archive in %s: %s", copy.name, problem)
         return None
 
     def _stand_by(self, copy: RepositoryCopy, before: ArchiveReport, look: _Look, batch: str) -> ArchiveReport:

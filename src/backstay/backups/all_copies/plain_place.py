@@ -61,7 +61,7 @@ class PlainPlace:
                 "none of the backups stored by this host were found",
                 where=store.location,
                 why="the disk or network share may not be mounted",
-                next_step="mount it; if you removed the files intentionally, take a new backup",
+                next_step="mount the disk or network share; if you removed the backup files intentionally, take a new backup",
             )
 
     def copies(self) -> list[BackupCopy]:

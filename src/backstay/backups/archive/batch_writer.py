@@ -214,7 +214,7 @@ class Cutter:
             own = end_of(at, records)
             if own.hashes and not own.hashes.issuperset(root.end.hashes):
                 raise OtherHistoryError(
-                    f"the content of revision {at} differs between the last backup and the change archive"
+                    f"the last backup and the change archive contain different data for revision {at}"
                 )
             records = [record for record in records if record.main > at]
             if lacks_keys(root, old, records):

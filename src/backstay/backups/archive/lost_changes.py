@@ -129,7 +129,7 @@ def find_lost_changes(
         if changes.end > reached:
             # The archive may have continued since the snapshot, so only the running etcd can decide.
             if (newest := newest_revision()) is not None and newest < changes.end:
-                return f"etcd is at revision {newest}, but the change archive extends to revision {changes.end}"
+                return f"the change archive contains changes up to revision {changes.end}, but etcd is only at revision {newest}"
             reached = changes.end
         if comparison.is_conclusive(changes.end) and not batches.is_forked:
             break

@@ -107,8 +107,8 @@ def _finding(lost: Mapping[str, ValueGroup], server: HostKeys | None, settings: 
             "add that flag to the API server again",
         )
     remedy = advice(
-        "{}. Then run `backstay run --now`. The last readable backup is retained. To accept the loss of these "
-        "values, list them under {} in backstay.toml: given_up = {}",
+        "{}. Then run `backstay run --now`. The last readable backup is retained. If you accept that these values "
+        "are lost, add this setting to the {} section of backstay.toml: given_up = {}",
         step,
         f"[clusters.{settings.cluster}]",
         json.dumps([*settings.given_up, *list(lost)[:_MOST_NAMED]], ensure_ascii=False),

@@ -132,7 +132,8 @@ class _Finder:
             if place.is_of_add_on and self._is_out_of_sight(place.pattern, name):
                 self._problems.append(
                     COMPANION_NOT_MOUNTED.at(
-                        place.pattern, f"this path is used by {place.named_by} but is not mounted here"
+                        place.pattern,
+                        f"{place.named_by} uses this path, but the path is not mounted where backstay is running",
                     )
                 )
             else:

@@ -21,8 +21,8 @@ def deletion_notices(
     for listed in list_deletions(earlier, "", "")[:MOST_SHOWN]:
         at = fragment("--at {}", listed.deletion.state)
         yield (
-            f"this restore point does not contain the deleted {listed.what}; to go back to just before the deletion, "
-            f"add `{at}` to this command or to `kube restore`"
+            f"this restore point was created after the deletion of {listed.what}; to use the data from just before "
+            f"the deletion, add `{at}` to this command or to `kube restore`"
         )
 
 

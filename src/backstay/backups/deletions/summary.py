@@ -77,7 +77,10 @@ class ListedDeletion:
         if not all(one.exists_again for one in self.deletions):
             return self._protection(now)
         if all(one.is_back for one in self.deletions):
-            return f"It has been recreated, but its objects are new and may be missing data. {self._protection(now)}"
+            return (
+                "It has since been recreated, but its objects are new and may be missing data that the originals "
+                f"contained. {self._protection(now)}"
+            )
         lacking = (
             "possibly without its objects"
             if deletion.missing is None
@@ -207,8 +210,8 @@ def notice_text(listed: Sequence[ListedDeletion], host: str, now: datetime) -> s
     if others := listed[MOST_SHOWN:]:
         lines.append(advice("`backstay status -v` shows {} more.", len(others)))
     lines.append(
-        "If you restore from another host or after today, add --identity with your private key. If the deletion was "
-        "intentional, no action is needed."
+        "To restore on another host, or on this host after today, add --identity with your private key. If the "
+        "deletion was intentional, no action is needed."
     )
     return "".join(f"{line}\n" for line in lines)
 

@@ -66,7 +66,10 @@ def with_installed(
             )
             return None
         if old != str(machine.system_state()):
-            reporter.note(f"the units keep `{fragment('{} {}', Command(option), old)}` from the previous deployment")
+            reporter.note(
+                f"the systemd units will continue to use `{fragment('{} {}', Command(option), old)}` from the "
+                "previous deployment"
+            )
         return old
 
     for what, old, new in (

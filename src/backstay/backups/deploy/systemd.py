@@ -110,11 +110,11 @@ _INSTALL = """
 WantedBy=multi-user.target
 """
 
-_ADVICE = """\
-# Maintenance uses a separate signing key if every repository trusts one. Create it with the recovery kit:
-#   backstay admit REPO --maintainer --root-key KIT --state-dir {state}
-#   backstay maintainers REPO HOST-maintainer --root-key KIT       restricts the agents to taking backups
-"""
+_ADVICE = (
+    "# Maintenance runs use a separate signing key if every repository trusts that key. Create the key with the "
+    "recovery kit:\n#   backstay admit REPO --maintainer --root-key KIT --state-dir {state}\n#   backstay maintainers "
+    "REPO HOST-maintainer --root-key KIT       restricts the agents to taking backups\n"
+)
 
 _TIMER = """\
 # Written by `backstay deploy systemd`.

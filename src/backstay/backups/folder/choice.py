@@ -185,9 +185,9 @@ def _oldest_first(files: Sequence[SnapshotFile], cluster: Cluster, folder: str) 
         one, other = cluster.forks[0]
         raise errors.Usage(
             f"cannot determine the latest snapshot in `{folder}`",
-            why=f"the file name {unclear[-1].path.name} does not contain an unambiguous date. The files cannot be "
-            f"sorted by revision either, because the histories of {one.name} and {other.name} have diverged, as "
-            "happens after a restore",
+            why=f"the files cannot be sorted by date, because the name {unclear[-1].path.name} does not contain an "
+            "unambiguous date. They cannot be sorted by revision either, because the revision histories of "
+            f"{one.name} and {other.name} have diverged, which happens after a restore",
             next_step=f"specify a file instead of the directory; `{suggest(OWN, 'backstay list {}', folder)}` lists the files",
         )
     for file in undated:

@@ -88,7 +88,7 @@ def store_compared(
     if check is not None and failure is None:
         check.finish(found, new.name, now)
         for finding in check.findings:
-            _log.info("the next backup will be compared with an older one: %s", finding.evidence)
+            _log.info("the next backup will be checked for data loss against an older backup: %s", finding.evidence)
     return StoredFile(broken, failure)
 
 

@@ -145,7 +145,7 @@ def decode_record(data: bytes) -> BackupRecord | str:
         return "its .json metadata file is not valid JSON"
     ours = _ours(value)
     if ours is None:
-        return "its .json metadata file does not show that backstay verified the backup"
+        return "its .json metadata file does not contain a record of verification by backstay"
     if ours.get("format") != _FORMAT:
         return f"its .json metadata file has an unknown format: {str(ours.get('format'))[:20]!r}"
     if ours.get("verified") not in _ENOUGH:

@@ -164,7 +164,7 @@ def _drill(
     if plan.encrypted_with:
         notes += (
             encryption_notice(plan.encrypted_with),
-            "the restore test did not check that you still have the key file",
+            "the restore test did not check that you still have the encryption configuration needed to decrypt the values",
         )
     passed = all(answer.agrees for answer in (*recorded, *comparisons))
     answered = any(comparison.answered is not None for comparison in comparisons)

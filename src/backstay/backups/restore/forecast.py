@@ -25,7 +25,7 @@ NOT_IN_ETCD = (
     "container images",
     "logs, metrics and traces",
     "node-local data (emptyDir, hostPath, caches)",
-    "control-plane certificates, keys and manifests (set `companions` in backstay.toml to include them)",
+    "control-plane certificates, keys and manifests (to back up these files, set `companions` in backstay.toml)",
     "resources outside the cluster: load balancers, DNS, cloud disks and identities",
 )
 """Things that no backup of an etcd contains."""

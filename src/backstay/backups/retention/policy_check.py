@@ -208,8 +208,8 @@ def notice(
     last = max((marks[manifest.lineage][manifest.sequence] for manifest in marked), key=lambda mark: mark.time)
     writer = repository.trust.writer(last.writer)
     return (
-        f"{len(marked)} of {total} backups are either marked for deletion or recorded as deleted while still present. "
-        f"The most recent deletion mark ({last.id}) was added by "
+        f"{len(marked)} of {total} backups are marked for deletion, or are recorded as deleted although they still "
+        f"exist. The most recent deletion mark ({last.id}) was added by "
         f"{writer.label if writer is not None else last.writer} at {last.time:%Y-%m-%d %H:%M}Z"
     )
 

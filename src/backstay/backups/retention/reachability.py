@@ -161,14 +161,17 @@ def plan_lineage(lineage: Lineage, inventory: Inventory) -> LineagePlan:
 def _reason_to_keep(point: Manifest, mark: Manifest, inventory: Inventory) -> str:
     """Why `point` is kept although the commit `mark` has marked it; "" if it can be removed."""
     if point.id in inventory.held:
-        return "protected by a hold that is active or ended less than a day ago"
+        return "protected by a hold that is still active, or by one that ended less than a day ago"
     if point.id in inventory.pinned:
         return "in use by a restore that has not finished"
     if point.id not in inventory.deleted_by_hand:
         if point.id in inventory.protected:
             return inventory.protected[point.id]
         if point.id in inventory.uncompared:
-            return "kept until it is compared with a later backup to check for data loss, or is released manually"
+            return (
+                "kept until backstay has compared it with a later backup to check for data loss, or until you "
+                "release it manually"
+            )
     if inventory.age(mark) < inventory.grace:
         end = inventory.now - inventory.age(mark) + inventory.grace
         return f"marked for deletion at {mark.time:%Y-%m-%d %H:%M}; can be undeleted until {end:%Y-%m-%d %H:%M} UTC"

@@ -250,8 +250,8 @@ def _with_repository(call: RepositoryCall) -> RepositoryCall:
     if len(names) != 1:
         raise errors.Usage(
             "you must specify a repository or a cluster defined in backstay.toml",
-            why="to back up to all repositories at once, you must use a cluster from backstay.toml without "
-            "overriding its endpoints or control-plane files",
+            why="backstay can back up to all repositories at once only if the cluster is defined in backstay.toml "
+            "and you do not override its endpoints or control-plane files",
             next_step=f"add --cluster NAME, or specify one of these repositories: {', '.join(names) or 'none'}",
         )
     return _call_for(call, names[0])

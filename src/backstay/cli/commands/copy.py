@@ -155,18 +155,18 @@ def _switch(call: RepositoryCall, move: Move, job: Switch, source: Repository, a
     for host in report.other_hosts:
         if host not in report.backup_hosts:
             call.reporting.warn(
-                f"{host} may also be a maintenance host for {move.name}; if so, update the location in backstay.toml "
-                "on that host"
+                f"{host} may also run maintenance for repository {move.name}; if it does, update the repository's "
+                "location in backstay.toml on that host"
             )
     if report.note_failure:
         call.reporting.warn(
-            "could not record the new location in the old repository. If you recover from the old location, you will "
-            f"not be warned that the repository has moved: {report.note_failure}"
+            "could not record the new location in the old repository, so a recovery from the old location will not "
+            f"warn you that the repository has moved: {report.note_failure}"
         )
     if report.kept_slots:
         call.reporting.warn(
-            "a removed recipient can still decrypt earlier backups at the new location, because the storage backend "
-            "did not delete that recipient's key files"
+            "a recipient that was removed from the repository can still decrypt earlier backups at the new location, "
+            "because the storage backend did not delete that recipient's key files"
         )
     if report.damage:
         verify = suggest(OWN, "backstay verify {} --all", move.name)

@@ -38,7 +38,7 @@ from backstay.text.values import size_text
 )
 @switch_option(
     "--allow-unsaved",
-    help="Proceed with --compact even if the latest changes cannot first be archived to any repository.",
+    help="Allow --compact to proceed even if backstay cannot archive the latest changes to any repository before compacting.",
 )
 @click.argument("directory", required=False, type=click.Path(path_type=Path), metavar="[DIR]")
 def command(

@@ -232,7 +232,7 @@ def as_text(report: DrillReport, what: str, *, in_full: bool) -> str:
         )
     elif report.level == DRILLED:
         server = EMBEDDED_SERVER if report.server.startswith(EMBEDDED_SERVER) else "a real etcd"
-        verdict = f"passed: {server} started from {what} and returned all data"
+        verdict = f"passed: {server} loaded {what} and returned all data"
     raised = " (restoring Kubernetes data bumps the revision by 1,000,000,000)" if report.resources else ""
     result = pairs(
         [

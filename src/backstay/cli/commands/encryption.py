@@ -70,7 +70,7 @@ def _replace(file: Path, content: bytes) -> None:
             raise errors.TargetUnwritable(
                 f"no key was added, because the owner and group of `{file}` cannot be preserved",
                 where=str(file),
-                why="the server might no longer be able to read the file",
+                why="with a different owner or group, the server might no longer be able to read the file",
                 next_step="run the command as root",
             )
         new.write([content])

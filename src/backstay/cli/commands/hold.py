@@ -138,7 +138,9 @@ def add(call: RepositoryCall, *, backup: str | None, at: str, cluster: str, reas
     status = warn_of_failures(copies, call.reporting, "was not updated with the hold", again=again)
     marked = in_state((one for one in copies.backups if one.has_id(chosen.first.id)), State.MARKED)
     for place in (place for one in marked for place in one.places):
-        call.reporting.warn(f"the hold was not added in {place}, because the backup is marked for deletion there")
+        call.reporting.warn(
+            f"the hold was not added to the backup in {place}, because that copy of the backup is marked for deletion"
+        )
     return ExitStatus.WARNINGS if unlocked or marked else status
 
 
@@ -206,8 +208,8 @@ def _read_holds(
     "--at",
     default="",
     metavar="TIME",
-    help="The data loss to acknowledge if several have been reported, identified by the time of the last backup "
-    "before the loss. Cannot be used with HOLD.",
+    help="If several data losses have been reported, select the one to acknowledge by specifying the time of the "
+    "last backup before that loss. Cannot be used with HOLD.",
 )
 @copies_argument(most_following=1, default="")
 @click.argument("hold", required=False, metavar="[HOLD]")
@@ -230,7 +232,10 @@ def remove(call: RepositoryCall, *, hold: str | None, reason: str, cluster: str,
     if hold is None:
         return _accept_loss(call, cluster, given_time(at, "--at") if at else None, reason)
     if at or cluster:
-        raise errors.Usage("--at and --cluster select a data loss to acknowledge, so they cannot be combined with HOLD")
+        raise errors.Usage(
+            "--at and --cluster cannot be combined with a HOLD argument; use them only to select which data loss to "
+            "acknowledge"
+        )
     return _remove_named(call, hold, reason)
 
 
@@ -262,13 +267,14 @@ def _accept_loss(call: RepositoryCall, cluster: str, at: datetime | None, reason
             "changed": not call.dry_run,
         },
         lambda: wrapped_lines(
-            f"{word}: {sentence}.\nThis data loss no longer prevents the preceding backup from expiring in "
-            f"{' and '.join(done)}."
+            f"{word}: {sentence}.\nThe last backup before this data loss is no longer kept because of the loss, so it "
+            f"can expire in {' and '.join(done)}."
         ),
     )
     for name, failure in failures.items():
         call.reporting.warn(
-            f"{name} could not be updated, so backstay will try again during the next backup to that repository: {failure}",
+            f"repository {name} could not be updated; backstay will retry the update during the next backup to that "
+            f"repository: {failure}",
             code=failure.kind.code,
         )
     return ExitStatus.WARNINGS if failures else ExitStatus.OK
@@ -301,7 +307,7 @@ def _remove_named(call: RepositoryCall, word: str, reason: str) -> int:
         _release_backup(call, copies, released[0], reason)
     else:
         unknown = errors.Usage(
-            f"no backup is protected by a hold with the ID `{word}`",
+            f"cannot find a hold with the ID `{word}` on any backup",
             where=call.location,
             why="there is no hold or backup with this ID",
             next_step=advice(
@@ -388,7 +394,7 @@ def _why_not_released(place: Place, copy: BackupCopy, now: datetime) -> errors.B
     elif copy.id not in place.uncompared():
         why = "it is kept only by the retention policy"
     elif copy.id in kept[-1:]:
-        why = "the latest backup is always needed for comparison with the next one"
+        why = "it is the latest backup, which backstay always keeps so that it can be compared with the next backup"
     else:
         return None
     return errors.Usage(f"`{copy.id}` cannot be released", where=place.name, why=why, next_step=next_step)

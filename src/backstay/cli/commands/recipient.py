@@ -205,7 +205,7 @@ def _add(
         )
     return Outcome(
         {**_recipient_plain(recipient), "epochs": count, "failed": failed, "changed": not call.dry_run},
-        f"{word} {label} ({recipient.id}) with access to {count} of the daily keys that encrypt existing backups{lost}",
+        f"{word} {label} ({recipient.id}) with access to {count} of the daily encryption keys used for existing backups{lost}",
         ExitStatus.WARNINGS if failed else ExitStatus.OK,
     )
 
@@ -372,8 +372,8 @@ def _rewrapped_text(plan: RewrapPlan, done: Rewrapped | None) -> str:
         rows.append(
             (
                 "Kept",
-                f"{len(done.kept)} key files of removed recipients, because they are locked or hold the only copy of "
-                "an encryption key",
+                f"{len(done.kept)} key files that belong to removed recipients, because these files are locked or "
+                "contain the only copy of an encryption key",
             )
         )
     rows += [("Failed", f"{slot.name}: {why}") for slot, why in done.failures]

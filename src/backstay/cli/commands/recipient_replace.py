@@ -146,7 +146,7 @@ def _result_text(plan: ReplacementPlan, results: Mapping[str, Replaced], *, is_c
     subject = f"{enumerated(map(_name, plan.keys))}, in {enumerated(results)}"
     if is_complete and not any(result.is_changed for result in results.values()):
         return paragraph(
-            f"No changes were made, because these keys have already replaced {subject}. To replace them again, "
+            f"No changes were made, because the new keys have already replaced {subject}. To replace the keys again, "
             "specify an empty directory with --keys, or use a different passphrase.",
             indent="",
         )
@@ -154,8 +154,8 @@ def _result_text(plan: ReplacementPlan, results: Mapping[str, Replaced], *, is_c
     stays = list(_STAYS_WITH_PERSON)
     if versioned := enumerated(name for name, result in results.items() if result.keeps_versions):
         stays.append(
-            f"earlier backups in {versioned}, if they can still read the old versions of the deleted objects under "
-            "keys/ in the bucket"
+            f"earlier backups in {versioned}, if they still have read access to the versioned bucket, which keeps old "
+            "versions of the deleted objects under keys/"
         )
     if is_complete:
         rows.append(

@@ -50,7 +50,8 @@ from backstay.resolve.repositories import Access, asked_identities, state_of
     "--root-key",
     type=click.Path(path_type=Path),
     metavar="FILE",
-    help="The recovery kit whose root key signs the test result if this host does not have a signing key that REPO trusts.",
+    help="The recovery kit to use for signing the test result. It is used only if this host does not have a signing "
+    "key that REPO trusts.",
 )
 @copies_argument()
 def command(call: RepositoryCall, *, root_key: Path | None) -> int:

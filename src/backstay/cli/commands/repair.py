@@ -40,16 +40,16 @@ from backstay.text.escapes import escaped
     "copies",
     multiple=True,
     metavar="LOCATION",
-    help="Another repository from which to take replacement files; may be repeated. It must be a copy of REPO "
-    "created by `backstay copy`, or the original that REPO was copied from.",
+    help="Another repository that can supply replacement files; may be repeated. It must be either a copy of REPO "
+    "created by `backstay copy` or the original repository that REPO was copied from.",
 )
 @click.option(
     "--from",
     "source",
     default="",
     metavar="FILE|DIR|live",
-    help="The source of the full backup that is taken after the repair. Default: the running etcd specified by "
-    "backstay.toml or --endpoints.",
+    help="The data source for the full backup that backstay takes after the repair. Default: the running etcd "
+    "specified by backstay.toml or --endpoints.",
 )
 @click.option(
     "--cluster", default="", metavar="NAME", help="The cluster to back up, if REPO contains several clusters."
@@ -138,7 +138,8 @@ def _location_of(text: str, call: RepositoryCall) -> str:
 def _warn_before_write_off(call: RepositoryCall, planned: PlannedRepair, *, versions_checked: bool) -> None:
     if planned.hides_versions and not versions_checked:
         raise errors.ObjectMissing(
-            "no changes were made, because the storage backend may still have older versions of the missing files",
+            "no changes were made, because the missing files may still be recoverable from older object versions in "
+            "the storage backend",
             where=planned.repository.store.location,
             why="backstay cannot list object versions in this storage backend. The repair would do the following:\n\n"
             f"{_plan_text(planned)}",
@@ -186,7 +187,7 @@ def _plan_text(planned: PlannedRepair) -> str:
         "Record these files as lost": [*map(str, plan.losses.manifests), *sorted(plan.losses.files)],
         "Record these backups as lost": list(map(_backup_text, plan.write_off)),
         "Keep these backups without their revision history": list(map(_backup_text, plan.drop_history)),
-        "Accept a gap in the change archive after these backups": sorted(plan.losses.archives),
+        "Record that the change archive has a gap after these backups": sorted(plan.losses.archives),
         "Protect all backups, because these holds are corrupt": holds,
         "Copy these backups from other repositories": [
             f"{_backup_text(transfer.point)}, from {transfer.name}" for transfer in planned.transfers

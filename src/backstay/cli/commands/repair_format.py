@@ -24,8 +24,8 @@ def switch_format(call: RepositoryCall, root_key: Path | None) -> None:
             if root is None:
                 raise errors.Usage(
                     "the root key is required to upgrade the repository format",
-                    next_step="add --root-key FILE, where FILE is this repository's recovery kit; --dry-run shows "
-                    "the plan without it",
+                    next_step="add --root-key FILE, where FILE is this repository's recovery kit; to see the plan "
+                    "without it, use --dry-run",
                 )
             call.confirm(
                 f"{_plan_text(plan)}\n\nChange the format? Confirm only if all of these hosts have been upgraded."

@@ -33,7 +33,7 @@ _MOST_NAMED = 10
 _REASONS = {
     KeyAction.KEEP: "identical to the backup",
     KeyAction.LEAVE: "their leases have expired or been revoked",
-    KeyAction.CONFLICT: "changed since the backup; kept unless you add --overwrite KEY",
+    KeyAction.CONFLICT: "changed since the backup; to replace the current value, add --overwrite KEY",
 }
 
 
@@ -154,7 +154,8 @@ def command(
             why="not restored: " + ", ".join(left[:_MOST_NAMED]),
             next_step=advice(
                 "the application that held the lease normally recreates the key. To see the old value, run `backstay "
-                "get SOURCE KEY --history` with the same --at or --revision option, if you used one"
+                "get SOURCE KEY --history`. If you used --at or --revision for this restore, add the same option to "
+                "that command"
             ),
         )
 

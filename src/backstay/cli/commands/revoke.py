@@ -124,11 +124,12 @@ def _first_revoked(since: Iterable[str]) -> dict[str, int]:
             raise errors.Usage(
                 f"`{text}` is not a full backup ID"
                 if found is None
-                else f"--from was given twice for IDs that start with {found[1]}",
+                else f"--from was specified twice for the same chain of backups (IDs that start with {found[1]})",
                 where="--from",
                 next_step=advice("copy the full ID from `backstay list REPO`")
                 if found is None
-                else "specify --from only once for these backups, with the ID of the oldest one",
+                else "specify --from only once for each chain of backups, using the ID of the oldest backup that you "
+                "no longer trust",
             )
         positions[found[1]] = int(found[2])
     return positions

@@ -89,5 +89,8 @@ def _text(rows: Sequence[HostStatus], hosts_option: Command, *, verbose: bool) -
     if verbose or troubled:
         parts += [f"On {row.host}:\n{row.text}" for row in (with_text if verbose else worst[:1])]
     else:
-        parts += [worst[0].text, f"Status as reported by {worst[0].host}. None of the hosts report a problem."]
+        parts += [
+            worst[0].text,
+            f"The status above was reported by {worst[0].host}. None of the hosts report a problem.",
+        ]
     return "\n\n".join(parts)

@@ -150,7 +150,9 @@ class RepositoryCall(Call):
             and repository.is_sealed
             and public.isdisjoint(recipient.public for recipient in repository.trust.recipients)
         ):
-            self.reporting.warn(f"wrong key: none of this repository's keys were found in {', '.join(given)}")
+            self.reporting.warn(
+                f"wrong private key: none of the keys in {', '.join(given)} can decrypt this repository"
+            )
 
     def state(self, repository: Repository) -> WriterState:
         """The state that this host keeps of the repository, and the signing keys of this host."""

@@ -53,5 +53,10 @@ def spans_table(spans: Sequence[ArchivedSpan]) -> str:
     if not branches:
         return table
     return "\n".join(
-        [table, "", "The change archive has diverged. To restore the latest state of a branch:", *branches]
+        [
+            table,
+            "",
+            "The change archive contains diverging histories (branches). To restore the latest data from one of them:",
+            *branches,
+        ]
     )

@@ -230,8 +230,8 @@ def report_no_repair(call: Call, wanted: str, found: str, *, has_repair: bool) -
         call.reporting.warn(f"nothing was changed because doctor diagnosed `{found}`, but --cause specifies `{wanted}`")
     elif has_repair and (wanted or not call.yes):  # --hosts examines the hosts again for its screen
         call.reporting.warn(
-            "nothing was changed because doctor identified this repair only during its final check; run the command "
-            "again to apply the repair"
+            "nothing was changed because doctor found that this repair was needed only when it rechecked the hosts "
+            "at the end; run the command again to apply the repair"
         )
     elif has_repair:
         allow = fragment("--cause {}", found)

@@ -68,7 +68,7 @@ def _show(call: Call, found: Survey, files: Sequence[SnapshotFile], folder: Path
     for sentence in (*foreign_files(found.clusters), *order):
         call.reporting.warn(sentence)
     if why_none:
-        call.reporting.note(f"{why_none}, so you must specify a file name in other commands")
+        call.reporting.note(f"{why_none}, so other commands need the path of a specific file instead of this directory")
 
 
 def _plain(found: Survey, file: SnapshotFile, *, is_newest: bool) -> dict[str, Plain]:

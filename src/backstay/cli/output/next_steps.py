@@ -26,7 +26,7 @@ def next_commands(
         if os.geteuid() == 0:  # then the state directory belongs to root
             return (suggest(OWN, "sudo backstay run --cluster {}{}", cluster, config, note=note),)
         return (suggest(OWN, "backstay run --cluster {}{}", cluster, config, note=note),)
-    note = "back up now and then on a schedule"
+    note = "back up now, then on a schedule"
     if variables:
         names = ",".join(variables)
         return (suggest(OWN, "sudo --preserve-env={} backstay deploy systemd --start{}", names, config, note=note),)

@@ -28,17 +28,17 @@ def next_steps(plan: RestorePlan) -> str:
     (first, *others) = plan.members
     if plan.encrypted_with:
         serve = suggest(OWN, "backstay serve --data-dir {} --encryption-config FILE", first.directory or "DIR")
-        return f"Next: start it with `{serve}`, where FILE contains {' and '.join(plan.encrypted_with)}"
+        return f"Next: start the server with `{serve}`, where FILE contains {' and '.join(plan.encrypted_with)}"
     if others or not first.directory:
         return "Next: start etcd on each directory"
-    start = f"start it with `{suggest(ROUTINE, 'etcd --name {} --data-dir {}', first.name, first.directory)}`"
+    start = f"start etcd with `{suggest(ROUTINE, 'etcd --name {} --data-dir {}', first.name, first.directory)}`"
     if not plan.kubernetes_prefix and shutil.which("etcd", path=invocation.current().environment.get("PATH")) is None:
         serve = suggest(OWN, "backstay serve --name {} --data-dir {}", first.name, first.directory)
-        return f"Next: start it with `{serve}`; etcd accepts the same flags"
+        return f"Next: start the server with `{serve}`; etcd accepts the same flags"
     if not plan.kubernetes_prefix:
         return f"Next: {start}"
     recover = suggest(OWN, "sudo backstay recover --from {}", first.directory)
-    return f"Next: on a control-plane node, run `{recover}` to install the data and restart the components; otherwise, {start}"
+    return f"Next: on a control-plane host, run `{recover}` to install the data and restart the components; elsewhere, {start}"
 
 
 def report_text(output: RestoreOutput) -> str:

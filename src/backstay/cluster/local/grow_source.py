@@ -61,7 +61,8 @@ def read_directory(directory: Path, program: EtcdProgram) -> GrownDirectory:
                 raise errors.DirectorySeveralMembers(
                     f"cannot start a local cluster from `{directory}`: it belongs to a cluster of {len(members)} members",
                     where=str(directory),
-                    why=f"its members are {names}; a single member's data may be incomplete",
+                    why=f"the cluster's members are {names}, and the data directory of a single member may not "
+                    "contain all of the cluster's data",
                     next_step="save a snapshot of the cluster and specify that file with --from. If this is the only "
                     "remaining member, restore its data into a new directory with "
                     f"`{suggest(OWN, _RESTORE, directory)}`, then start the cluster with --from NEW",
@@ -101,8 +102,8 @@ def _has_version_gaps(directory: Path, database: Database) -> bool:
         raise errors.SnapshotInvalid(
             f"cannot start a local cluster from `{directory}` because its members could diverge",
             where=str(directory),
-            why=f"etcd stored an incorrect version number for a key at revision {gap} (version-gap). Starting etcd on "
-            "this data would produce more incorrect version numbers",
+            why=f"at revision {gap}, etcd stored an incorrect value in a key's version counter (version-gap). If etcd "
+            "were started on this data, it would store more incorrect versions",
             next_step="remove the affected history, then start the cluster again. To do so, run "
             f"`{suggest(OWN, 'backstay serve --data-dir {}', directory)}`, compact to the current revision and run "
             "`backstay ctl defrag`. This deletes old revisions but keeps all current keys",

@@ -232,7 +232,7 @@ def _promise(status: ClusterStatus | None) -> Iterator[Kept]:
         yield Kept("Changes archived up to", moment(status.archived), None, "in the change archive")
     if rebuilt is not None and rebuilt.seconds is not None:
         took, allowed = timedelta(seconds=rebuilt.seconds), promised.rto if promised is not None else None
-        measured = f"measured on {day(rebuilt.time)}, excluding the time needed to restart the control plane"
+        measured = f"measured on {day(rebuilt.time)}; does not include the time needed to restart the control plane"
         yield Kept(
             "Duration of last restore test",
             span(took),

@@ -310,7 +310,8 @@ class Executor:
         if before is None:
             return (
                 RepairResult.REPAIRED,
-                "etcd is accepting requests; its keys were not compared because they were unreadable before the repair",
+                "etcd is accepting requests; its keys could not be read before the repair, so backstay could not "
+                "check whether the repair changed them",
             )
         if (facts.revision or 0) < before.revision:
             proof = f"etcd was at revision {before.revision} before the repair, but is only at revision {facts.revision} now"

@@ -549,8 +549,8 @@ class EncryptAgain(Step):
 
     def __str__(self) -> str:
         return (
-            "re-encrypt the objects that the API server cannot decrypt because of a duplicate encryption key name "
-            "(each object keeps its original encryption key)"
+            "re-encrypt the objects that the API server cannot decrypt because two encryption keys have the same "
+            "name (each object is re-encrypted with its original key)"
         )
 
     def apply(self, machine: Machine) -> None:

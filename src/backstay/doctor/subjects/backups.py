@@ -134,7 +134,7 @@ def _unheld_suspicion(facts: Facts) -> Iterator[Finding]:
     """Many keys are gone since the last backup, and no backup has held it yet."""
     if isinstance(earlier := facts.earlier, EarlierHistory) and earlier.suspected:
         if_intended = (
-            "wait for the next backup, which places a hold on the earlier backup to keep it from expiring, then "
+            "wait for the next backup, which will place the earlier backup on hold so that it cannot expire. Then "
             "remove that hold"
         )
         yield suspicion_finding("etcd", f"since backup {earlier.source}, {earlier.why}", earlier.suspected, if_intended)

@@ -85,7 +85,7 @@ def key_missing(facts: Facts, proof: Finding) -> Advice:
     encrypt_again = [EncryptAgain(file, lost.etcd_prefix)] if lost.has_same_names else []
     if lost.shadowed:
         return Repair(
-            "re-encrypt the objects for which the API server is using the wrong encryption key", (*encrypt_again,)
+            "re-encrypt the objects that the API server is trying to decrypt with the wrong key", (*encrypt_again,)
         )
     if lost.backup is None:
         return Decision(proof.remedy)
@@ -110,8 +110,9 @@ def key_missing(facts: Facts, proof: Finding) -> Advice:
 def _restore_flag(backup: SavedBackup) -> Decision:
     """The flag may need a volume too, and the saved manifest may belong to an older release, so an operator merges them."""
     task = (
-        "run the command below to extract the backed-up files to a new directory. Copy --encryption-provider-config "
-        "and its volume from the extracted API server manifest or unit to the current one, then run doctor again"
+        "run the command below to extract the backed-up files to a new directory. In the extracted API server "
+        "manifest or systemd unit, find the --encryption-provider-config flag and any volume that it needs. Copy "
+        "them to the current manifest or unit, then run doctor again"
     )
     return Decision(task, _fetch_files(backup))
 
@@ -122,10 +123,10 @@ def _find_other_key(backup: SavedBackup, groups: Sequence[ValueGroup]) -> Decisi
     if len(etcd_keys) > _MOST_NAMED:
         etcd_keys[_MOST_NAMED - 1 :] = [counted(len(etcd_keys) - _MOST_NAMED + 1, "other object")]
     task = (
-        "do not restart the API server, because it may hold the only copy of the encryption key for "
-        f"{enumerated(etcd_keys)}. Copy that key from another control-plane host, or export these objects with "
-        "kubectl and add their etcd keys to `given_up` in backstay.toml. Then run doctor again. The command below "
-        "extracts the backed-up files to a new directory"
+        "do not restart the API server, because its memory may hold the only copy of the encryption key for "
+        f"{enumerated(etcd_keys)}. Copy that encryption key from another control-plane host. Alternatively, export "
+        "these objects with kubectl and list their etcd keys under `given_up` in backstay.toml. Then run doctor "
+        "again. The command below extracts the backed-up files to a new directory"
     )
     return Decision(task, _fetch_files(backup))
 

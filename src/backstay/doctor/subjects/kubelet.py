@@ -97,7 +97,8 @@ def manifest_missing(facts: Facts, proof: Finding) -> Advice:
     has_data = draft.etcd.data_dir is not None and os.path.isdir(draft.etcd.data_dir / "member")
     if draft.etcd.data_dir != facts.data_dir and facts.revision:
         return Decision(
-            f"the moved manifest does not use {facts.data_dir}; decide which data directory is correct",
+            f"the etcd manifest that was moved aside specifies a data directory other than {facts.data_dir}; decide "
+            "which directory is correct",
             suggest(READ_ONLY, "sudo cat {}", moved),
         )
     if not has_data and not draft.change({STATE: EXISTING}):

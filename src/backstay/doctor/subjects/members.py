@@ -247,7 +247,10 @@ def other_history(facts: Facts, proof: Finding) -> Advice:
     joining = _join_or_ask(facts, proof)
     if isinstance(joining, Command) and proof.code == CLUSTER_MISMATCH.code and (facts.revision or 0) > FIRST_REVISION:
         whole = suggest(OWN, "sudo backstay recover --from {}", facts.data_dir or "DIR")
-        why = "this command moves this host's data aside. To roll the whole cluster back to this host's data instead, run: {}"
+        why = (
+            "this command moves this host's data aside. If you instead want to roll back the whole cluster to the "
+            "data on this host, run: {}"
+        )
         return joining.with_note(advice(why, whole))
     return joining
 

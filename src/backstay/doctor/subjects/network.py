@@ -265,8 +265,8 @@ def port_taken(facts: Facts, proof: Finding) -> Advice:
     selector = f"sport = :{port[1] if port else 2379}"
     if _listener_of_old_process(facts) is not None:  # without its PID, because --hosts shows one task for several hosts
         task = (
-            "stop the old etcd process, which the command below shows. Use SIGKILL if the process ignores SIGTERM; "
-            "the etcd data will not be affected"
+            "find the old etcd process with the command below and stop it. If the process ignores SIGTERM, use "
+            "SIGKILL, which will not affect the etcd data"
         )
         return Decision(task, suggest(READ_ONLY, "sudo ss -tlnp {}", selector))
     task = "stop the process that is using the port, or configure that process to use a different port; then start etcd"

@@ -215,8 +215,8 @@ def added_member_is_missing(facts: Facts, proof: Finding) -> Advice:
     stored = facts.stored.members if isinstance(facts.stored, StoredFacts) else ()
     if any(member.peer_urls == (DEFAULT_PEER_URL,) for member in stored if member.name) and not is_loopback(host):
         why = (
-            f"the new member cannot connect because this member's peer URL is {DEFAULT_PEER_URL}; the command below "
-            "does not delete any keys"
+            "the new member cannot connect to this member, because this member advertises the default peer URL "
+            f"{DEFAULT_PEER_URL}. Running the command below does not delete any keys"
         )
         return recovery.continue_alone(facts, new, note=why)
     return Decision(

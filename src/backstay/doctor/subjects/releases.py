@@ -211,7 +211,9 @@ def _refused_by(minor: Minor, history: History, where: str) -> Iterator[Finding]
         )
     if len(history.learners) > MOST_LEARNERS and minor >= (3, 6):
         yield LEARNERS_KEPT.at(
-            where, f"{', '.join(history.learners)} are stored as learners, but {name} allows only one learner"
+            where,
+            f"members {', '.join(history.learners)} are recorded as learners in the stored data, but {name} "
+            "allows only one learner",
         )
 
 

@@ -56,7 +56,10 @@ def settings(facts: Facts) -> Iterator[Finding]:
         yield OWN_NAME_MISSING.at(where, str(unlisted))
     for name in sorted(_DISCOVERY & etcd.flags.keys()) if facts.has_no_data else ():
         own = f"{etcd.name}={etcd.flags.get(ADVERTISED, DEFAULT_PEER_URL)}"
-        evidence = f"--{name}={etcd.flags[name]} does not return a member list; use --initial-cluster={own},... instead"
+        evidence = (
+            f"discovery with --{name}={etcd.flags[name]} does not return a member list; use "
+            f"--initial-cluster={own},... instead"
+        )
         yield DISCOVERY_FAILED.at(where, evidence)
 
 

@@ -72,7 +72,9 @@ def certificates(facts: Facts) -> Iterator[Finding]:
         yield CERTIFICATE_EXPIRED.at(f"kubelet client certificate {of_kubelet.path}", until)
     if (authority := _unloaded_authority(facts)) is not None:
         yield AUTHORITY_NOT_LOADED.at(
-            str(authority), "the CA file has changed since etcd started, and all certificates are valid for the new CA"
+            str(authority),
+            "the CA file has changed since etcd started, so etcd is still using the old CA; the certificates "
+            "themselves are valid for the new CA",
         )
     if facts.outdated_pods:
         yield CERTIFICATE_NOT_LOADED.at(", ".join(facts.outdated_pods), "started before the certificates were renewed")

@@ -222,8 +222,8 @@ def _slow_network(member: Vitals, members: Sequence[Vitals]) -> Ailment | None:
         elsewhere = max(other.observation.read_seconds for other in others)
         if min(seen.reads) >= max(seen.read_seconds / 2, _CONTRAST * elsewhere):
             evidence = (
-                f"the member responds immediately, but takes {seen.read_seconds:.1f} s to query the leader, which is "
-                "much slower than the other members"
+                f"the member responds immediately, but its requests to the leader take {seen.read_seconds:.1f} s, "
+                "much longer than those of the other members"
             )
             return Ailment(cause=Cause.NETWORK, member=member, evidence=evidence, course=Course.OBSERVED)
     own = [_slow_round_trips(*link) for other in others for link in ((member, other), (other, member))]

@@ -163,7 +163,7 @@ def _failed_start(member: Vitals) -> Symptom | None:
     return Symptom(
         Sign.RESTARTS,
         member.name,
-        f"an old process is still responding, and a new one failed to start: {fatal.words}",
+        f"a new etcd process failed to start while the old process is still responding: {fatal.words}",
         Course.JUST_NOW,
     )
 

@@ -99,7 +99,7 @@ class Bucket:
                 yield Leaf(page)
                 continue
             if not page.is_branch:
-                raise page.fail("a bucket page is neither a branch nor a leaf page")
+                raise page.fail("a page in the bucket's B+ tree is neither a branch page nor a leaf page")
             children = decode_branch(page)
             if wanted:
                 first = _child_holding(children, wanted)

@@ -183,7 +183,7 @@ class StaticPodMember(HostMember):
 
     @property
     def _parked_manifest(self) -> Path:
-        assert self.aside is not None, "whoever stops a pod names a place for its manifest"
+        assert self.aside is not None, "a directory to move the manifest to must be set before a static pod is stopped"
         return self.aside / self.manifest.name
 
     @cached_property

@@ -47,7 +47,8 @@ def silenced_repositories(cluster: Cluster, access: Access) -> list[RepositoryCo
     if copies := repositories_of(cluster, access):
         return copies
     raise errors.Usage(
-        f"silences are stored in a cluster's repositories, but {cluster.name} is backed up only to plain files",
+        f"a silence must be stored in a backup repository, but {cluster.name} has none because it is backed up only "
+        "to plain files",
         next_step="silence the alerts in your alerting system instead",
     )
 

@@ -118,8 +118,8 @@ def conflict_error(conflicts: Sequence[str], storages: Sequence[Storage], file: 
     return errors.Usage(
         f"the current environment and the saved credentials have different values for {', '.join(conflicts)}",
         where=str(file),
-        why="`deploy` does not replace saved credentials with the value of a generic environment variable, because "
-        "that value may be a personal key with broader permissions",
+        why="`deploy` does not overwrite saved credentials from environment variables that are not specific to a "
+        "repository, because such a variable may contain a personal key with broader permissions",
         next_step=f"{step}. To keep the saved values, unset the environment variables",
     )
 

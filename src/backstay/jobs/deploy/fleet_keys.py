@@ -78,7 +78,7 @@ class FleetKeys:
             readers = common_recipients(models or self._served_models(kit, places))
         if not readers:
             raise errors.RecipientsTooFew(
-                "cannot create a repository without an operator key for everyday use, in addition to the recovery kit",
+                "cannot create a repository with only the recovery kit; an operator key for everyday use is also required",
                 why="backstay checked the reachable repositories that use this recovery kit, but did not find an "
                 "operator key that they all share",
                 next_step="add --recipient operator=age1..., using the public key from the second line of operator.key",

@@ -206,7 +206,9 @@ class HostRepositories:
                 if read_forwarding(new) == read_forwarding(old):  # both locations are addresses of the same storage
                     remove_forwarding(old)
         except errors.BackstayError as problem:
-            self._reporter.note(f"could not record the new location of {name} at its old location: {problem.what}")
+            self._reporter.note(
+                f"could not record the new location of {name} in a forwarding note at the old location: {problem.what}"
+            )
 
     def remember(self, found: list[str]) -> None:
         """Record the locations of the `found` repositories, and forget the names that the cluster no longer uses."""

@@ -69,7 +69,7 @@ def require_current_location(name: str, facts: RepositoryFacts) -> None:
         why=facts.forwarding,
         next_step=advice(
             "update backstay.toml to use the repository's current location, for example with `git pull`. If you then "
-            "want to move the backups back, run `{}`",
+            "want to move the backups back to the former location, run `{}`",
             suggest(OWN, "backstay copy {} {} --switch", name, facts.location),
         ),
     )
@@ -89,7 +89,8 @@ def _lost(name: str, host: str, facts: RepositoryFacts) -> errors.BackstayError:
         return errors.RepositoryMissing(
             f"the location of {name} has changed, but there is no repository at the new location",
             where=facts.location,
-            why=f"{host} uses `{facts.remembered_at}`, and a new repository would not contain the existing backups",
+            why=f"{host} still uses the old location `{facts.remembered_at}`, and a new repository would not contain "
+            "the existing backups",
             next_step=advice(
                 "restore the old location in backstay.toml and move the backups with `{}`. To start with an empty "
                 "repository instead, give it a new name",
@@ -120,9 +121,11 @@ def needs_admission(name: str, host: str, label: str, facts: RepositoryFacts, *,
     if facts.has_revoked_key or (not is_recovered and _is_revoked(label, facts.writers)):
         command = suggest(OWN, "sudo backstay admit {} --root-key -", facts.location)
         raise errors.HostRefused(
-            f"{host} has been revoked in repository {name}, and `deploy` does not readmit revoked hosts",
+            f"the signing key of {host} has been revoked in repository {name}, and `deploy` does not authorise a "
+            "revoked host again",
             next_step=advice(
-                "remove the host from your host list. If you trust the host again, run `{}` on it and paste the recovery kit",
+                "remove the host from your host list. Alternatively, if you trust the host again, run `{}` on it and "
+                "paste the contents of the recovery kit",
                 command,
             ),
         )

@@ -60,7 +60,7 @@ def assign_hosts(entries: Sequence[str], targets: Sequence[Target]) -> dict[Targ
         if files.setdefault(host, target.file) != target.file or host in assigned.get(target, ()):
             raise errors.Usage(
                 f"--hosts lists {host} twice, but each host can have only one backstay.toml",
-                next_step="list the host once, or define its clusters in the same file",
+                next_step="list the host only once, or define all of its clusters in the same backstay.toml",
             )
         assigned.setdefault(target, []).append(host)
     return assigned

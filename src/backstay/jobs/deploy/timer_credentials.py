@@ -71,8 +71,8 @@ class TimerCredentials:
                 return errors.StorageDenied(
                     f"scheduled backups would be unable to access {name}",
                     where=str(self._file.path),
-                    why=f"scheduled backups use this file for every {scheme}:// repository, but the settings in the "
-                    "file differ from your current environment",
+                    why=f"scheduled backups read the credentials for every {scheme}:// repository from this file, but "
+                    "its settings differ from those in your current environment",
                     next_step=f"set separate credentials for {name} in environment variables such as {example}, or "
                     "allow the saved access key to use this repository. Specify the endpoint or region in the "
                     "repository URL, as in `s3://BUCKET?endpoint=URL`",

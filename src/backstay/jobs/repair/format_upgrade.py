@@ -54,7 +54,8 @@ def plan_upgrade(repository: Repository, access: Access) -> FormatUpgrade:
         raise errors.Usage(
             "this repository is a copy and inherits its format from the original",
             where=repository.store.location,
-            why="upgrading the copy separately could make it diverge from the original and prevent further copying",
+            why="if the copy's format is upgraded separately, the copy could diverge from the original, and you "
+            "could no longer copy backups to it",
             next_step="upgrade the original, then copy it again",
         )
     return plan

@@ -98,8 +98,8 @@ def _open_with_replacements(
                 raise errors.CopyDiverged(
                     "this location does not contain a copy of the corrupt repository",
                     where=copy.location,
-                    next_step="use --copy only for an exact copy of this repository; the other repositories in "
-                    "backstay.toml are used automatically",
+                    next_step="use --copy only for an exact copy of this repository. You do not need to specify the "
+                    "other repositories in backstay.toml, because backstay uses them automatically",
                 )
         state = state_at(access, own_id, view.location)
         on_host = state.root_documents()
@@ -146,8 +146,8 @@ def _transfers(
             continue
         if len(readable) < len(offered):
             reporter.warn(
-                f"{entry.name} contains lost backups that the specified keys cannot decrypt; add --identity FILE to "
-                "recover them"
+                f"{entry.name} contains copies of lost backups, but the specified keys cannot decrypt them; add "
+                "--identity FILE to recover them"
             )
         transfers += readable
     return tuple(sorted(transfers, key=lambda transfer: transfer.point.time))

@@ -93,8 +93,8 @@ def with_bump(options: DataDirOptions, source: StateToRestore | None) -> DataDir
         raise errors.Usage(
             "--bump-revision is required to restore members separately, because the cluster's revision was bumped "
             "after this backup was taken",
-            why="all members must start at the same revision, but another host may see different backups and "
-            "calculate a different bump",
+            why="all members must start at the same revision, but a restore on another host may find different "
+            "backups and therefore bump the revision by a different amount",
             next_step=f"add `{fragment('--bump-revision {}', bump)}` for every member, or restore them all at once "
             "with --all-members",
         )

@@ -75,7 +75,8 @@ def setup_keys(
     if kit is None and any(one.trust.root for one in written.values()):
         raise errors.SigningKeyInvalid(
             "adding a repository requires the recovery kit",
-            why="the recovery kit was replaced, and the new kit works only with repositories that have been signed with it",
+            why="the recovery kit was replaced, so the new kit must sign each added repository before it can be used "
+            "with that repository",
             next_step="add --root-key FILE, or use `--root-key -` to paste the kit",
         )
     own = repository.trust.writer(state_of(access, repository).signing_key().public)

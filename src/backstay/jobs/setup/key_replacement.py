@@ -222,7 +222,7 @@ def _new_identity(label: str, directory: Path, repositories: Collection[Reposito
     if present[0].is_service:
         raise errors.Usage(
             f"`{label}` is managed by a key service, so backstay cannot generate a replacement",
-            next_step="revoke the user's access in that service, or remove this recipient",
+            next_step="revoke the user's access in the key service, or remove this recipient from the repository",
         )
     if present[0].passphrase is not None:
         return _new_passphrase(present, old, passphrase)

@@ -111,11 +111,14 @@ def _warning(cluster: str, reported: Sequence[KeyFile], present: Collection[str]
     directories = enumerated(dict.fromkeys(os.path.dirname(file.path) for file in shown))
     if remaining:
         evidence = (
-            "losing this host could make the backups unreadable, because you have not tested an off-host copy of "
-            f"{names} (in {directories})"
+            f"the backups could become unreadable if this host is lost, because you have not tested a copy of {names} "
+            f"(in {directories}) that is stored off this host"
         )
         return KEYS_ON_HOST.at(cluster, evidence)
-    evidence = f"the backups may be unreadable because {names} disappeared from {directories} before you tested an off-host copy"
+    evidence = (
+        f"the backups may be unreadable, because {names} can no longer be found in {directories} and you have not "
+        "tested a copy that is stored off this host"
+    )
     return KEYS_ON_HOST.at(cluster, evidence, remedy=advice(_AFTER_DELETION))
 
 

@@ -63,8 +63,8 @@ def _obstacle(repository: Repository, newest: Manifest, settings: BackupSettings
     """Nobody has asked for this backup, and it becomes `latest`. So it must be of the same etcd, and as complete."""
     if newest.of_kind(ObjectClass.COMPANIONS) and not settings.companions:
         return (
-            "the last backup includes control-plane files, but `companions` is not configured for this etcd in any "
-            "backstay.toml"
+            "the last backup includes control-plane files, but no backstay.toml enables backing them up (the "
+            "`companions` setting) for this etcd"
         )
     try:
         with open_state(repository, State(newest)) as backup:

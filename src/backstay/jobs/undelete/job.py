@@ -298,7 +298,7 @@ class RestoreJob:
         if plan.replaced:
             self.undo_command = undo_command(plan, undo_file, cluster)
             self._reporter.note(
-                f"replaced and deleted objects are saved unencrypted in {directory} for {UNDO_KEPT_FOR.days} days"
+                f"unencrypted copies of the replaced and deleted objects are kept in {directory} for {UNDO_KEPT_FOR.days} days"
             )
 
 

@@ -181,8 +181,8 @@ class KeyChoice:
             question = f"the missing keys were deleted in {len(candidates)} separate incidents"
         elif candidates and _has_restored_keys(search, groups[: groups.index(open_groups[0])]):
             question = (
-                "the keys from the most recent deletion already exist again; the keys that are still missing were "
-                "deleted earlier"
+                "the most recently deleted keys have already been restored or recreated; the keys that are still "
+                "missing were deleted earlier"
             )
         if not candidates:
             return self._before(search, groups[0]) if groups else None
@@ -261,8 +261,8 @@ class KeyChoice:
         now = caller.clock.now()
         if gaps := [search.found_in[one.item.key].until for one in used if one.is_in_gap and not one.item.lease]:
             caller.reporter.warn(
-                f"changes made after {moment_text(min(gaps), now)} UTC may be missing, because the saved revision "
-                f"history does not record the deletion of {counted(len(gaps), 'key')}"
+                f"the saved revision history does not record the deletion of {counted(len(gaps), 'key')}, so changes "
+                f"made after {moment_text(min(gaps), now)} UTC may be missing"
             )
         if (saved := self._saved) is None:
             return

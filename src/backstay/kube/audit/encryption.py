@@ -103,16 +103,19 @@ class EncryptionAudit:
             )
         for subject, tally in self._unreadable.by_subject.items():
             yield UNREADABLE.at(
-                subject, f"objects cannot be decrypted with this configuration ({tally.count} in total): {tally}"
+                subject, f"some objects cannot be decrypted with this configuration ({tally.count} in total): {tally}"
             )
         for resource, tally in self._refused.by_subject.items():
             yield UNREADABLE.at(
                 resource,
-                f"objects are stored in plain text ({tally.count} in total), but {Outcome.IDENTITY_MISSING.value}: {tally}",
+                f"some objects are stored in plain text ({tally.count} in total), but "
+                f"{Outcome.IDENTITY_MISSING.value}: {tally}",
                 remedy="add `identity: {}` to the EncryptionConfiguration as the last provider for this resource",
             )
         for subject, tally in self._stale.by_subject.items():
-            yield STALE.at(subject, f"objects are not encrypted with the current key ({tally.count} in total): {tally}")
+            yield STALE.at(
+                subject, f"some objects are not encrypted with the current key ({tally.count} in total): {tally}"
+            )
         for resource, writers in sorted(self._writers.items()):
             if writers and writers[0] == _IDENTITY and len(writers) > 1:
                 yield IDENTITY_FIRST.at(
@@ -123,7 +126,7 @@ class EncryptionAudit:
             yield PLAIN_PAST.at(resource, f"older revisions in plain text: {tally.count} ({tally})")
         for resource, tally in self._sensitive.by_subject.items():
             yield SENSITIVE.at(
-                resource, f"objects contain private keys or tokens in plain text ({tally.count} in total): {tally}"
+                resource, f"some objects contain private keys or tokens in plain text ({tally.count} in total): {tally}"
             )
 
     def _outcome(self, obj: KubernetesObject, stored: bytes) -> Outcome:

@@ -44,6 +44,6 @@ class KmsKeys:
                 for resource, tally in tallies.by_subject.items():
                     yield OLD_KEY.at(
                         f"{resource} ({label})",
-                        f"objects are encrypted with key {key_id!r} instead of the newest key, {newest!r} "
-                        f"({tally.count} in total): {tally}",
+                        f"some objects ({tally.count} in total) are encrypted with key {key_id!r} instead of the "
+                        f"newest key, {newest!r}: {tally}",
                     )

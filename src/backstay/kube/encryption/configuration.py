@@ -109,7 +109,7 @@ class _Reader:
                 where,
             )
         if group in _REFUSED_GROUPS or name in _NEVER_SERVED:
-            self._refuse(f"the API server does not store any objects under the name `{name}`", where)
+            self._refuse(f"`{name}` does not match any resource that the API server stores", where)
         return name.removesuffix(".") if resource != "*" else name
 
     def _refuse_masked(self, name: str, earlier: dict[str, list[Provider]], where: str) -> None:

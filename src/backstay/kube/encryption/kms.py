@@ -161,7 +161,10 @@ class KmsProvider:
         return secret
 
     def _refused(self) -> Problem:
-        return Problem("decryption-failed", f"the key unwrapped by {self.names[0]} does not decrypt the value")
+        return Problem(
+            "decryption-failed",
+            f"the value cannot be decrypted with the data encryption key that {self.names[0]} unwrapped",
+        )
 
 
 class EncryptedObject(NamedTuple):

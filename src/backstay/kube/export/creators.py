@@ -57,7 +57,7 @@ def creator_of(identity: Identity, json: JsonObject, why: Left | None, context: 
 def why_not_needed(identity: Identity, why: Left | None) -> str:
     """The reason for `Creator.NOT_NEEDED`. `why` is the result of `left_out`."""
     if why is Left.OWNED and identity.resource == "jobs":
-        return "it is a single run of a CronJob, and the next run will start on schedule"
+        return "this Job was created by a CronJob, which will create the next Job on schedule"
     return str(Left.OVER if why is Left.OWNED else why)
 
 

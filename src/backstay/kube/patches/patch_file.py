@@ -184,7 +184,7 @@ def _target(given: Any) -> Target:
             raise ValueError(f"the target's `{name}`: {problem.why or problem.what}") from problem
         except (re.error, KeyError, RecursionError, OverflowError) as problem:
             raise ValueError(
-                f"the target's `{name}` is not a valid regular expression (use .* to match any text)"
+                f"the `{name}` field of the patch target is not a valid regular expression (use .* to match any text)"
             ) from problem
     return Target(patterns=patterns, selectors=selectors)
 

@@ -49,8 +49,8 @@ def settle_unreadable(plan: Plan, living: Living) -> None:
         children = (child for child in lost.values() if is_possible_custom_owner(step.reference, child.namespace))
         if child := next(children, None):
             step.problem = (
-                f"this object may own {child}, which cannot be decoded; if the owner were restored alone, its "
-                "operator would replace the unreadable object with a new one"
+                f"this object may be the owner of {child}, which cannot be decoded; if this object were restored "
+                "alone, its operator would replace the undecodable object with a new one"
             )
             step.cause = Cause.OTHER_STEP
 
@@ -82,8 +82,8 @@ def hold_back_for_finalizers(plan: Plan, held: Sequence[Obstacle]) -> None:
             step.cause = Cause.DELETION
         elif pod_of(step.identity, step.stored) and not step.lacks_only_links:
             step.problem = (
-                f"this workload may run the controller that handles the finalizer on {held[0].reference}, so it will "
-                "not be restored until that object has been deleted"
+                f"this workload will not be restored until {held[0].reference} has been deleted, because the workload "
+                "may run the controller that handles that object's finalizer"
             )
             step.cause = Cause.OTHER_STEP
     hold_back_blocked(plan)

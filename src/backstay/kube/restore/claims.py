@@ -15,8 +15,8 @@ from backstay.kube.safe_access import mapping, text
 from backstay.kube.values import JsonObject
 
 _RESCUE = (
-    "to save the data, set persistentVolumeReclaimPolicy to Retain on the volume {} immediately. If the disk has not "
-    "been deleted by then, rerun the command"
+    "to prevent the data from being deleted, immediately set persistentVolumeReclaimPolicy to Retain on the volume "
+    "{}. Then, if the underlying disk still exists, rerun the command"
 )
 
 

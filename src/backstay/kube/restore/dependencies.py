@@ -34,8 +34,14 @@ _DEFAULT_CLASS = "kubernetes.io/is-default-class"
 """How the annotation of a default StorageClass, IngressClass or VolumeSnapshotClass ends."""
 _AGGREGATION = "aggregate-to-"
 _NOWHERE = "it does not exist in the cluster or in the backup"
-_NOT_DEFAULT = "this object is restored only as a dependency, so it will not become the cluster-wide default"
-_NOT_AGGREGATED = "this role is restored only as a dependency, so its rules are not aggregated into other roles"
+_NOT_DEFAULT = (
+    "this class will not be marked as the cluster-wide default, because it is being restored only as a dependency of "
+    "another object"
+)
+_NOT_AGGREGATED = (
+    "this role's rules will not be aggregated into other roles, because it is being restored only as a dependency of "
+    "another object"
+)
 
 
 class Confinement:
@@ -167,7 +173,7 @@ class Lacks:
         living = self._living.referred(reference)
         for secret in former if living else ():
             if secret not in pull_secrets(namespace, living):
-                why = f"{reference} no longer lists it as an image pull secret"
+                why = f"{reference} no longer lists this Secret in imagePullSecrets"
                 remedy = advice(
                     "to update the ServiceAccount, which affects all pods that use it, {}",
                     self._remedies.by_overwriting(account.identity),

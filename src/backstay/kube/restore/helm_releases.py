@@ -48,17 +48,25 @@ def keep_releases_whole(plan: Plan, objects: Objects, living: Living, helm_optio
         name = f"the Helm release {release.name} in {release.namespace}"
         if is_excerpt(objects):  # it has only the records that a restore has replaced
             has_moved_on = bool(stored) and revision_of(present[-1]) >= revision_of(stored[-1])
-            advice = "was upgraded after these objects were saved; use Helm to change it" if has_moved_on else ""
+            advice = (
+                "was upgraded after these objects were saved; use Helm to make changes to the release"
+                if has_moved_on
+                else ""
+            )
         elif any(obj.json is None and obj.identity.name.startswith(release.record_prefix) for obj in candidates):
             advice = (
-                "has release records that cannot be read from the backup; encrypted records require --encryption-config"
+                "has release records that cannot be read from the backup; if the records are encrypted, add "
+                "--encryption-config"
             )
         elif _goes_back_whole(release, steps, added, stored, present):
             advice = ""
         else:
             removed = _removed_by_upgrade(release, steps, present[-1])
             if any(step.is_named or step.identity.kind in HOLD_DATA for step in removed):
-                advice = f"has a newer revision that does not include some of the restored objects; to roll it back, {_SELECT_ALL}"
+                advice = (
+                    "has been upgraded to a revision that no longer includes some of the objects to be restored; to "
+                    f"roll it back, {_SELECT_ALL}"
+                )
             else:
                 advice = _advice(release, stored, present, helm_options)
                 for step in removed:
@@ -144,7 +152,7 @@ def _advice(release: HelmRelease, stored: list[JsonObject], present: list[JsonOb
     deployed = [record for record in stored if text(record, "metadata", "labels", "status") == "deployed"] or stored
     revision, manifests = revision_of(deployed[-1]), manifests_of(deployed[-1])
     if not any(revision_of(record) == revision and manifests_of(record) == manifests for record in present):
-        return f"no longer has the backed-up revision in its history; {_SELECT_ALL}"
+        return f"no longer has the backed-up revision in its release history; to roll it back, {_SELECT_ALL}"
     rollback = suggest(ROUTINE, "helm rollback {} {} -n {}{}", release.name, revision, release.namespace, helm_options)
     lost = sorted(_with_data(manifests_of(present[-1])) - _with_data(manifests))
     warning = (

@@ -64,7 +64,7 @@ class NamespaceCopy:
             return  # a class or a definition, which the copy shares
         yield from self.notes[reference]
         if reference in self.suspended and is_true(obj, "spec", "suspend"):
-            yield "is suspended so that the copy does not repeat the work of the original"
+            yield "is suspended so that the same jobs do not run in both the copy and the original"
         if paths := _mentions(identity, obj, self.original):
             yield f"still refers to {self.original} in {', '.join(paths)}"
 
@@ -143,7 +143,7 @@ def _why_left_out(identity: Identity, obj: JsonObject) -> str:
     if helm.revision_of(obj):
         return "copying this Helm release record would allow Helm to modify or delete the original release"
     if identity.group_resource == SNAPSHOTS:
-        return "it would take a new snapshot of an empty PVC"
+        return "a copy of this object would take a new snapshot of an empty PVC"
     if _ROUTES.fullmatch(identity.kind):
         return "it would receive traffic for the original's hostnames"
     if identity.group.endswith(".toolkit.fluxcd.io") or identity.group_resource == "applications.argoproj.io":

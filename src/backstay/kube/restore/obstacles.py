@@ -95,8 +95,8 @@ class ObstacleSearch:
         if not old or old == present:
             if not step.remedy and (step.needs_deletion or step.cause is Cause.IN_USE):
                 step.remedy = (
-                    "this PVC is left unchanged because backstay replaces a PVC only if the replacement can be bound "
-                    "to the original volume"
+                    "this PVC is left unchanged; backstay deletes and recreates a PVC only if the replacement can be "
+                    "bound to the original volume"
                 )
             return None
         if step.action is Action.OVERWRITE and not step.fixed_fields:
@@ -124,8 +124,8 @@ class ObstacleSearch:
                     claim.outgrown_by = Reference.to(identity)
                     claim.size_problem = (
                         f"delete statefulsets.apps/{identity.name} with --cascade=orphan. Its PVC template requests "
-                        f"{size}, but the original volume provides only {capacity}, so the next PVC that it creates "
-                        "would also get an empty volume"
+                        f"{size}, but the original volume provides only {capacity}. If the StatefulSet recreates the "
+                        "PVC, the PVC will not fit the original volume and will get an empty one again"
                     )
 
     def _of_fixed_field(self, step: Step, plan: Plan) -> Obstacle | None:
@@ -175,7 +175,7 @@ class ObstacleSearch:
         obstacle = Obstacle(kind=kind, identity=identity, living=living, path=path, why=why)
         if not is_terminating(living) and (finalizers := cleanup_finalizers(living)):
             obstacle.caution = (
-                f"stop the controller for {', '.join(finalizers)}, which may delete the underlying resources"
+                f"stop the controller for {', '.join(finalizers)}, because it may delete the underlying resources"
             )
         return obstacle
 

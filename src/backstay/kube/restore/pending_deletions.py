@@ -27,7 +27,8 @@ def retain_volumes(api: ApiServer, names: Iterable[str], again: Command) -> None
     """Retain as many as possible. Raises `RestoreIncomplete` if one fails, because the plan has promised its data."""
     if failures := list(_retain_each(api, names)):
         raise errors.RestoreIncomplete(
-            "a volume could not be protected from the deletion of its PVC, so no objects were restored",
+            "no objects were restored, because backstay could not ensure that a volume would be retained when its "
+            "PVC is deleted",
             why="\n".join(failures[:_MOST_NAMED]),
             next_step=advice("restore what remains with `{}`", again),
         )
@@ -71,7 +72,7 @@ def _retain_each(api: ApiServer, names: Iterable[str]) -> Iterator[str]:
     for name in names:
         try:
             if not retain_volume(api, name):
-                yield f"{name}: deletion of the volume started after the restore was planned"
+                yield f"{name}: the volume was marked for deletion after the restore was planned"
         except (WriteFailure, TypeUnavailable) as failure:
             yield f"{name}: {failure}"
 
@@ -112,8 +113,8 @@ def _release(api: ApiServer, obstacle: Obstacle, *, has_dependents: bool) -> Non
 def _without(backend: Backend) -> str:
     """The server of a webhook is often the very controller whose cleanup must not run."""
     return advice(
-        "{} is not responding. Starting its backend could cause the finalizer to delete resources. Instead, {}. "
-        "Then rerun the command",
+        "{} is not responding. Do not start its backend, because the backend might then run the finalizer's cleanup "
+        "and delete resources. Instead, {}. Then rerun the command",
         backend.title,
         backend.last_resort,
     )

@@ -254,7 +254,9 @@ class Planner:
         """Add the objects that a copy lacks, and those that the user has named and another option does not select."""
         for obj, why in self._wanted.not_copied:
             if self._wanted.selects(obj):
-                remedy = "to use it in the copy, export it with `backstay kube export` and adapt it manually"
+                remedy = (
+                    "to include this object in the copy, export it with `backstay kube export` and edit it manually"
+                )
                 step = Step(obj.identity._replace(namespace=self._wanted.namespace or ""), Action.LEAVE, remedy=remedy)
                 self._steps[step.reference] = step
                 step.leave_out(f"it is not copied: {why}", self._living.referred(step.reference))
@@ -338,7 +340,7 @@ class Planner:
         elif step.is_confined and self._confinement.is_aggregated(step.stored):
             step.leave_out(
                 "this role was selected only as a dependency, and restoring it would add its rules to an aggregated "
-                "role even if its labels were changed",
+                "role. Changing the role's labels would not prevent this",
                 None,
             )
             step.adaptation, step.is_confined = "", False

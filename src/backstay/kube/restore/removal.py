@@ -128,7 +128,10 @@ class Remover:
         for pod in pods:
             name = text(pod, "metadata", "name")
             if not controller_of(pod) and _uid(pod) not in planned:
-                raise Refused(f"the PVC is now used by the pod {name}, which no controller would recreate")
+                raise Refused(
+                    f"the PVC is now used by the pod {name}, which has no controller and would not be recreated if it "
+                    "were deleted"
+                )
             if not is_terminating(pod):
                 self._send_delete(f"{path}/{name}", pod, "Background")
 

@@ -80,8 +80,9 @@ class ResultCheck:
             yield errors.RestoreConflict(
                 f"{counted(len(doubted), 'object was', 'objects were')} modified or added just before the restore point",
                 why=_names(doubted),
-                next_step="if this was intentional, no action is needed. If it was part of the incident, rerun the "
-                f"command with {fragment('--at {}', self.earlier.at)} to see the differences",
+                next_step="if these changes were intentional, no action is needed. If they were part of the "
+                f"incident, rerun the command with the earlier restore point {fragment('--at {}', self.earlier.at)} "
+                "to see the differences",
             )
 
     def _require_nothing_added(self, plan: Plan) -> None:
@@ -111,7 +112,7 @@ class ResultCheck:
         if step.cause is Cause.REFUSAL:
             return _by_patching(step)
         if step.cause is Cause.SCALE_DOWN:
-            return "keep the current replica count with --patch, or scale down the StatefulSet manually first"
+            return "use --patch to keep the current replica count, or scale down the StatefulSet manually before restoring it"
         if step.cause is Cause.EXCLUSION:
             return (
                 "remove that --exclude option, create the missing object manually, or also exclude the objects that "

@@ -103,7 +103,8 @@ class StorageSteps:
             raise errors.PatchInvalid(
                 f"a patch removes the Retain policy from {name_of(step.identity)}",
                 why="Kubernetes could then delete its data",
-                next_step="remove the patch or narrow its target. If the data is no longer needed, change the policy manually",
+                next_step="remove the patch, or change its `target` so that it does not match this object. If the "
+                "data is no longer needed, change the Retain policy manually",
             )
 
     def _would_end_retention(self, step: Step) -> bool:
@@ -178,9 +179,12 @@ class StorageSteps:
             return ""
         if resource == _VOLUMES and not step.held and (other := self.volumes.with_disk_of(step.identity.name)):
             step.remedy = "use the existing volume, because a disk with two PersistentVolumes could be mounted twice"
-            return f"its disk already exists in the cluster as the volume {text(other, 'metadata', 'name')}"
+            return f"its disk is already used by the PersistentVolume {text(other, 'metadata', 'name')} in the cluster"
         if resource in OF_GROUPS:
-            step.remedy = "create it manually as a pre-provisioned group snapshot that refers to the existing content"
+            step.remedy = (
+                "create the group snapshot manually as a pre-provisioned snapshot that refers to the existing "
+                "VolumeGroupSnapshotContent"
+            )
             step.problem = "restoring a group snapshot would take a new snapshot"
         elif resource == CONTENTS:
             step.problem = self._check_content(step)
@@ -234,7 +238,8 @@ class StorageSteps:
             )
             second = Step(identity, Action.CREATE, stored=binding.second, was_missing=True, is_dependency=True)
             second.adaptation = (
-                f"it has the same snapshot handle as {reference.name}, which cannot be bound to a new VolumeSnapshot"
+                f"it reuses the snapshot handle of {reference.name}, because that VolumeSnapshotContent cannot be "
+                "bound to a new VolumeSnapshot"
             )
             self.second_contents.append(second)
         step.body["spec"] = {**mapping(step.body, "spec"), "source": {"volumeSnapshotContentName": binding.content}}

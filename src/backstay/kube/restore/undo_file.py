@@ -36,7 +36,8 @@ def save_replaced(plan: Plan, objects: Objects, living: Living, file: Path, disk
         resource = objects.resources.of_kind(reference.group, reference.kind)
         if resource is None:  # of an aggregated API, in a namespace that is being deleted
             raise RestoreRefused(
-                f"{reference} cannot be saved because backstay does not recognise its type, so no changes were made",
+                f"no changes were made, because backstay does not recognise the type of {reference} and therefore "
+                "cannot save it to the undo file",
                 next_step="remove its finalizer manually, then rerun the command",
             )
         by_key[layout.key(resource, reference.name, reference.namespace)] = obj

@@ -153,7 +153,7 @@ class Verification:
                 self._writer.patch(step, patch)
                 self._has_linked = True
         except WriteFailure as problem:
-            return f"it could not be linked to its owner or PVC: {problem}"
+            return f"the object's reference to its owner or PVC could not be set: {problem}"
         step.is_done |= step.lacks_only_links
         return ""
 

@@ -29,13 +29,13 @@ class Fate(Enum):
     """What happens to the data of a claim or a snapshot. The names are part of the JSON output."""
 
     KEPT = Data.OLD, "recovers its original data"
-    FOUND_AGAIN = Data.OLD, "recovers its original data through a recreated volume, if the disk still exists"
+    FOUND_AGAIN = Data.OLD, "is bound to a recreated volume, which recovers the original data if the disk still exists"
     BROUGHT = (
         Data.OLD,
-        "recovers its original data if the disk still exists, by taking over the volume from the other cluster",
+        "takes over the volume from the other cluster, which recovers the original data if the disk still exists",
     )
     SNAPSHOT = Data.OLD, "is rebound to its original storage snapshot"
-    DELETED = Data.EMPTY, "the reclaim policy has triggered the deletion of its original disk"
+    DELETED = Data.EMPTY, "its original disk is being deleted or has been deleted because of the reclaim policy"
     TAKEN = Data.EMPTY, "its volume is now bound to a different PVC"
     REPLACED = Data.EMPTY, "the volume with that name now uses a different disk"
     UNKNOWN = Data.EMPTY, "its volume does not exist in the cluster or in the backup"
@@ -66,7 +66,7 @@ class Fate(Enum):
         "the PVC is not rebound to its original disk, so Kubernetes may bind it to another existing volume",
     )
     FILLED = Data.UNKNOWN, "the PVC gets a new disk, populated from its dataSource, instead of its original disk"
-    OTHER_VOLUME = Data.UNKNOWN, "it exists but uses a different disk than in the backup"
+    OTHER_VOLUME = Data.UNKNOWN, "it already exists, but its disk is not the one recorded in the backup"
     NO_VOLUME = Data.UNKNOWN, "the object exists but refers to a volume that is missing"
 
     def __init__(self, data: Data, words: str) -> None:

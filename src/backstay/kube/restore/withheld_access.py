@@ -36,7 +36,8 @@ class WithheldAccess:
             return False
         if reference in self._revoked and not is_needed:
             self._reasons[obj.identity] = (
-                "deleted before the incident, so this access may have been revoked intentionally"
+                "this object was deleted before the incident, so the access that it grants may have been revoked "
+                "intentionally"
             )
             return True
         if requires_name(obj.identity) and reference not in self._selected:

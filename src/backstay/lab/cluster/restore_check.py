@@ -99,7 +99,7 @@ def why_not_state_of(scene: Scene, truth: Mapping[str, str], name: str) -> str:
     directory = scene.etcd_directory
     if len(missing) > len(wanted) // 2:
         if directory is not None and (directory / "member/snap/db").stat().st_size > _FULL_BYTES:
-            return f"the data directory contains the data, but etcd does not load it: {_OLD_TOOL}"
+            return f"the data directory contains the data from the snapshot, but etcd does not load it: {_OLD_TOOL}"
         return f"etcd is running but almost empty: {len(missing)} of {len(wanted)} objects from {name} are missing"
     if missing:
         return f"{len(missing)} of {len(wanted)} objects from {name} are missing, for example {missing[0]}"

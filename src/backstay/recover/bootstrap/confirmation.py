@@ -75,7 +75,7 @@ def refuse_living_majority(facts: RecoverFacts) -> None:
             why="the running cluster is empty because etcd created it after the disks of these hosts were wiped",
             next_step=f"{first}{stop_them}",
         )
-    why = "etcd on these hosts is serving requests that require quorum"
+    why = "the cluster on these hosts has quorum: etcd is serving requests that require it"
     if 0 < newest < facts.source.revision:
         why += (
             f"; however, etcd is at revision {newest} and the recovery source is at revision {facts.source.revision}. "
@@ -92,8 +92,8 @@ def refuse_living_majority(facts: RecoverFacts) -> None:
     if all(_is_in_own_cluster(facts, member) for member in serving):
         ways += (
             ". (3) If you want the older data but cannot run commands on the other hosts, add "
-            f"`{fragment('--cluster-name {}', facts.cluster_name)}` to your command, which removes those hosts from "
-            "the cluster"
+            f"`{fragment('--cluster-name {}', facts.cluster_name)}` to your command. This option removes those hosts "
+            "from the cluster"
         )
     raise errors.ClusterHealthy(
         f"refusing to create a new cluster because the existing cluster is still available on {', '.join(names)}",
@@ -116,12 +116,12 @@ def _refuse_running(facts: RecoverFacts) -> None:
         raise errors.MembersRunning(
             f"members of the old cluster are still running: {names}",
             where=join_url_of(facts.running[0]),
-            next_step=f"{_all_hosts_first(facts)}run `{_vote_here(facts)}` on the other hosts, starting with those "
-            "that have lost their data and ending with the running members. The command stops etcd and prints a "
-            "--seen option. Rerun your command here with all of these options, so that backstay can check whether "
-            "another host has newer data. If you cannot stop etcd on the other hosts, skip them with "
-            f"`{fragment('--cluster-name {}', facts.cluster_name)}`. Any writes that exist only on those hosts will "
-            "then be lost",
+            next_step=f"{_all_hosts_first(facts)}run `{_vote_here(facts)}` on the other hosts: first on those that "
+            "have lost their data, and last on those where etcd is running. On each host, the command stops etcd and "
+            "prints a --seen option. Rerun your command on this host with all of these options, so that backstay can "
+            "check whether another host has newer data. If you cannot stop etcd on the other hosts, add "
+            f"`{fragment('--cluster-name {}', facts.cluster_name)}` to recover without them. Any writes that exist "
+            "only on those hosts will then be lost",
         )
 
 
@@ -146,8 +146,8 @@ def _refuse_second_founder(facts: RecoverFacts, gone: set[str]) -> None:
     reasons = [_why_not_counted(facts, votes[name]) for name in missing if name in votes]
     if facts.voter.is_open and any(vote.founder == facts.voter.name for vote in facts.votes):
         reasons.append(
-            "a --seen option is required from every other host, because `backstay recover --stand-by` was run on "
-            "this host without --for"
+            "`backstay recover --stand-by` was run on this host without --for, so a --seen option is required from "
+            "every other host"
         )
     raise errors.MembersUnaccounted(
         f"cannot create a new cluster because etcd on {', '.join(missing)} could restart and bring the old cluster back",
@@ -174,7 +174,7 @@ def _why_not_counted(facts: RecoverFacts, vote: Vote) -> str:
             f"the --seen line from {vote.host} has expired: it was printed at {printed:%H:%M} UTC and is valid for "
             f"only {VALID_SECONDS // 60} minutes"
         )
-    return f"`--stand-by` was run on {vote.host} without --for, so etcd could still be restarted there"
+    return f"etcd could still be restarted on {vote.host}, because `backstay recover --stand-by` was run there without --for"
 
 
 def _vote_commands(facts: RecoverFacts, missing: tuple[str, ...], gone: set[str]) -> str:
@@ -191,9 +191,9 @@ def _vote_commands(facts: RecoverFacts, missing: tuple[str, ...], gone: set[str]
     clocks = ""
     if any(given.host in missing and given.at <= facts.voter.voted_at for given in facts.votes):
         clocks = advice(
-            ". backstay rejects a --seen line whose timestamp is too old. If the clock on any host has been wrong, "
-            "first run `sudo backstay recover --look` on this host and pass its output to the other hosts with "
-            "--seen. Those hosts will then print lines with a later timestamp"
+            ". backstay rejects a --seen line whose timestamp is too old, which can happen if a host's clock has "
+            "been wrong. In that case, first run `sudo backstay recover --look` on this host and pass its output to "
+            "the other hosts with --seen. Those hosts will then print new --seen lines with a later timestamp"
         )
     return (
         f"run `{vote}` on {', '.join(missing)}{enough}. Then rerun the recovery on this host with each --seen option "
@@ -214,8 +214,8 @@ def _vote_for(founder: str) -> str:
     """The commands by which another host founds the cluster."""
     vote = suggest(OWN, "sudo backstay recover --stand-by --for {}", founder)
     return advice(
-        "run `{}` here, then run `sudo backstay recover --seen 'LINE'` on {}, using the --seen option that the first "
-        "command prints",
+        "run `{}` on this host, which prints a --seen option. Then run `sudo backstay recover --seen 'LINE'` on {}, "
+        "replacing LINE with the printed value",
         vote,
         founder,
     )
@@ -228,7 +228,7 @@ def objection_to(facts: RecoverFacts) -> BackstayError | None:
     if (other := _newer_member(state, Request(source=source, is_named=facts.choice.is_named))) is not None:
         instead = f"{_all_hosts_first(facts)}create the new cluster on {other.name} instead. To do that, {_vote_for(other.name)}"
         if source.log is None and other.data is Data.WHOLE and has_log_of(state.members[0], other):
-            instead = "this host also has the newer data; to recover that data, omit --from and --at"
+            instead = "the newer data is also available on this host; to recover it, omit --from and --at"
         return errors.DirectoryOutdone(
             f"the data on {other.name} is newer than the recovery source",
             where=other.name,
@@ -239,8 +239,8 @@ def objection_to(facts: RecoverFacts) -> BackstayError | None:
         return errors.DirectoryOutdone(
             f"the recovery source conflicts with the data on {', '.join(member.name for member in others)}",
             where=facts.source.description,
-            why="one of the data sets is corrupt or comes from a wiped or restored disk, and backstay cannot "
-            "determine which one",
+            why="one of these copies of the data is corrupt or comes from a disk that was wiped or restored, but "
+            "backstay cannot determine which copy",
             next_step=advice(
                 "compare the data (`backstay kube diff A B`, `backstay keys FILE`), then recover from the correct "
                 "source and add {}",

@@ -299,8 +299,8 @@ def _describe_cluster(health: Maybe[EndpointHealth | None], old: OldCluster) -> 
     why_healthy = _describe_health(health)
     if why_healthy and old.was_emptied:
         why_healthy += (
-            "; however, etcd created this cluster after the disk was wiped, so its revision history is shorter than "
-            "the snapshot's"
+            "; however, etcd created this cluster after the disk was wiped, and its revision history is shorter than "
+            "the history in the snapshot"
         )
     return why_healthy
 
@@ -321,7 +321,8 @@ def _refuse_serving(found: HostFacts, host: Host, clock: Clock, choice: SourceCh
     health = _health(found.etcd, found.data_directory, clock)
     if isinstance(health, Unknown):
         raise errors.ClusterHealthy(
-            f"cannot determine whether the cluster of `{found.cluster_name}` is healthy, so it was not stopped",
+            f"etcd was not stopped, because backstay cannot determine whether the cluster that `{found.cluster_name}` "
+            "belongs to is healthy",
             where=found.etcd.endpoint,
             why=_describe_health(health),
             next_step=advice(
@@ -332,7 +333,7 @@ def _refuse_serving(found: HostFacts, host: Host, clock: Clock, choice: SourceCh
         return  # a recovery ends the alarm of a single member, if the guard allows it
     if refusal := refusal_of(health) or why_api_server_unready(found, host, clock):
         raise errors.ClusterHealthy(
-            f"nothing to recover: the cluster of `{found.cluster_name}` is available, but {refusal}",
+            f"nothing to recover: the cluster that `{found.cluster_name}` belongs to is available, but {refusal}",
             where=found.etcd.endpoint,
             why=choice.why_not_newest,
             next_step=advice("run `sudo backstay doctor`. To restore different data, specify it with --from or --at"),
@@ -341,13 +342,13 @@ def _refuse_serving(found: HostFacts, host: Host, clock: Clock, choice: SourceCh
         raise choice.unread_storage.error(ETCD_SERVES)
     data = "this data" if choice.is_named or choice.why_not_newest else "the latest data"
     raise errors.ClusterHealthy(
-        f"nothing to recover: the cluster of `{found.cluster_name}` is healthy and already has {data}",
+        f"nothing to recover: the cluster that `{found.cluster_name}` belongs to is healthy and already has {data}",
         where=found.etcd.endpoint,
         why="; but ".join(filter(None, (_describe_health(health), choice.why_not_newest))),
         next_step=advice(
             "to restore different data, specify the source with --from or --at. To keep the current data and "
-            "acknowledge a data loss, take a new backup. Then run `backstay status` to find the older backup that is "
-            "protected by a hold, and release the hold"
+            "acknowledge a data loss, take a new backup, run `backstay status` to find the older backup that is on "
+            "hold (protected from deletion), and release that hold"
         )
         + (". To include the encrypted backups in the comparison, add --identity" if choice.needs_key else ""),
     )

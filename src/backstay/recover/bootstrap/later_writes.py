@@ -23,7 +23,7 @@ def refuse_later_writes(work: Work[RecoverPlan]) -> None:
     raise errors.RecoveryOvertaken(
         "the etcd data was not replaced because it has changed since the recovery was planned",
         where=str(plan.data_directory),
-        why="etcd contains writes that were not shown in the recovery plan",
+        why="etcd contains newer writes that the recovery plan did not take into account",
         next_step=advice(
             "to keep these writes, cancel this recovery with `sudo backstay recover --rollback`. Then start a new "
             "recovery if you still need one"

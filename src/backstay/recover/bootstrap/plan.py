@@ -360,7 +360,9 @@ def guard_step(facts: HostFacts) -> PlannedStep:
         f"in {facts.etcd.manifest}" if facts.etcd.manifest is not None else f"in the configuration of {facts.etcd.unit}"
     )
     return PlannedStep(
-        "seal", f"add a setting {where} to prevent etcd from creating a new cluster on an empty disk", 1.0
+        "seal",
+        f"add a setting {where} that prevents etcd from creating a new cluster if it ever starts with an empty disk",
+        1.0,
     )
 
 
@@ -440,7 +442,7 @@ def _steps(
             )
         )
     elif is_drilled:
-        what = f"check that the data matches an earlier restore test with {program.title}"
+        what = f"check that the data is the same as the data that passed an earlier restore test with {program.title}"
         steps.append(PlannedStep("prove", what, _RENAME_SECONDS))
     else:
         what = f"start {program.title} on a copy of the data, using private ports, and compare the revision, HashKV and keys"
@@ -495,8 +497,8 @@ def _notices(facts: RecoverFacts, restore: RestorePlan, why_offline: str, option
     elif is_by_hand and replaces_served_data(facts):
         notices.append(
             Routine(
-                f"the cluster of `{facts.cluster_name}` is available ({facts.why_healthy}); to replace its data, you "
-                "must confirm by typing the name of this host's etcd member"
+                f"the cluster that `{facts.cluster_name}` belongs to is still available ({facts.why_healthy}); to "
+                "replace the cluster's data, you must confirm by typing the name of this host's etcd member"
             )
         )
     if is_by_hand and (objection := objection_to(facts)) is not None:  # a name that is given in advance overrules it
@@ -522,7 +524,8 @@ def _notices(facts: RecoverFacts, restore: RestorePlan, why_offline: str, option
         )
     elif is_by_hand and facts.source.kubernetes_prefix and not has_api_server:
         notices.append(
-            "no API server is running on this host: stop the API servers on other hosts first, and restart them afterwards"
+            "no API server is running on this host; stop the API servers on the other hosts before the recovery, and "
+            "restart them afterwards"
         )
     if facts.etcd.unit == K0S_UNIT and facts.choice.why_incomplete:
         notices.append(
@@ -572,9 +575,7 @@ def _of_others(facts: RecoverFacts, gone: tuple[str, ...]) -> Iterator[str]:
     if facts.cluster.fence is None:
         why = "the old cluster ID was not found in any WAL"
         if not ignores_strangers(facts.etcd.version):
-            why = (
-                f"etcd {facts.etcd.version or '(version unknown)'} does not ignore messages addressed to other members"
-            )
+            why = f"etcd {facts.etcd.version or '(version unknown)'} accepts Raft messages that are addressed to other members"
         yield (
             f"never start etcd with the old data on {names}, because the old member would not detect its removal from "
             f"the cluster ({why})"

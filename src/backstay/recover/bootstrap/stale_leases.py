@@ -38,8 +38,9 @@ def lease_notices(source: SourceFacts, stale_ttl: int, *, is_complete: bool, kee
         yield f"keeps {describe_leases(stale)}, so any lock that uses these leases will return to its previous owner"
     elif stale:
         yield (
-            f"drops {describe_leases(stale)} so that locks do not revert to earlier owners. Running clients will "
-            "recreate these keys; to keep them, use `--lease keep`"
+            f"drops {describe_leases(stale)} so that locks do not revert to their previous owners. Running clients "
+            "will recreate the keys that were attached to these leases; to keep the leases and their keys, use "
+            "`--lease keep`"
         )
     if others:
         yield Routine(

@@ -246,8 +246,8 @@ def why_log_may_be_cut(directory: Path, *, may_be_restored: bool, last_index: in
     is_restored = may_be_restored and name is not None and not name.sequence and size < SEGMENT_SIZE
     if log.end.offset >= size and not is_restored:
         return (
-            f"the WAL ends with {log.end.segment}: either etcd ran out of disk space for the next segment or the WAL "
-            "was truncated"
+            f"the WAL stops at the very end of segment {log.end.segment}: either etcd ran out of disk space for the "
+            "next segment or the WAL was truncated"
         )
     return ""
 

@@ -70,7 +70,8 @@ def plan(reset: Reset) -> RestoreProcedure:
         if not reset.files.may_exist(f"{controller.data_dir}/{_AUTHORITY}"):
             raise reset.lacks("the cluster's certificate authorities", "an archive created by `k0s backup`")
         notes.append(
-            "the backup does not contain certificates or manifests, so the archive uses the current ones from this host"
+            "the backup does not contain certificates or manifests, so the k0s restore archive uses the current ones "
+            "from this host"
         )
     elif is_reinstalled:
         notes.append(
@@ -166,8 +167,8 @@ def plan_join(controller: K0sController, url: str, files: HostFiles) -> JoinProc
         Step(
             where=there,
             command=leave,
-            what="run this command only if `sudo k0s etcd member-list` on that controller still lists this host. "
-            "After a restore, this host is no longer listed",
+            what="run this command only if `sudo k0s etcd member-list` on that controller still lists this host. If "
+            "the cluster was restored, this host will not be listed",
         ),
         Step(where=there, command=token, what=f"save the output on this host as {_TOKEN_FILE}"),
     ]

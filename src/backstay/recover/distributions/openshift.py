@@ -56,8 +56,8 @@ def plan(reset: Reset) -> RestoreProcedure:
     companions = _resources(reset.companions_of_host()) if reset.has_own_log else {}
     if companions:
         notes.append(
-            "the archive uses this host's current static pod resources, because the data being restored is newer "
-            "than the backup"
+            "the data being restored is newer than the backup, so the static pod resources in the archive were taken "
+            "from this host instead of the backup"
         )
     companions = companions or _resources(reset.companions)
     own_archive = None if companions else _archive_beside(reset.source)
@@ -134,7 +134,7 @@ def _archive_beside(source: Path) -> Path | None:
         raise errors.CompanionsMissing(
             "the tar file from OpenShift's cluster-backup.sh is corrupt or does not contain static pod resources",
             where=str(archive),
-            next_step="specify another backup. Alternatively, copy only the snapshot to another directory and "
-            "specify that copy, so that backstay uses the static pod resources from this host",
+            next_step="specify another backup. Alternatively, copy the snapshot to another directory without the tar "
+            "file and specify that copy; backstay will then use the static pod resources from this host",
         )
     return archive

@@ -39,7 +39,8 @@ def install_guard(work: Work[HostPlan], peer_urls: tuple[str, ...]) -> Result:
     except (OSError, ValueError, errors.TargetUnwritable) as problem:  # a link may lead to a read-only place
         return {
             "notes": [
-                f"could not configure etcd to refuse to start a new, empty cluster after its data is deleted: {problem}"
+                "could not add the safeguard that prevents etcd from starting a new, empty cluster if its data is "
+                f"deleted: {problem}"
             ]
         }
     return {"notes": []}

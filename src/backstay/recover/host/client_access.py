@@ -70,8 +70,8 @@ def check_client_access(
             return ClientAccess()
     redirect = (
         f"update your load balancer, DNS or virtual IP so that {urlsplit(endpoint).netloc} points to "
-        f"{_joined(advertised, port)}. Nodes and users connect to the first address, which does not currently reach "
-        f"the recovered cluster ({why})"
+        f"{_joined(advertised, port)}. The endpoint that nodes and users connect to does not currently reach the "
+        f"recovered cluster ({why})"
     )
     return ClientAccess(unrouted=endpoint, redirects=(redirect,))
 

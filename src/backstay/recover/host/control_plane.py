@@ -102,7 +102,7 @@ def start_api_server(work: Work[InstallingPlan], meanwhile: str = "") -> Result:
     start(work, component)
     if plan.unreadable:  # a person has accepted that, so the recovery must be able to end
         return {
-            "notes": [f"the API server may not become ready while it cannot read {line}" for line in plan.unreadable]
+            "notes": [f"the API server may not become ready because it cannot read {line}" for line in plan.unreadable]
         }
     work.progress.begin(f"waiting for the API server{meanwhile}", None)
     certificate = work.member(component).admin_certificate()

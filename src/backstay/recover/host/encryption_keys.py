@@ -67,8 +67,8 @@ def plan_keys(host: HostKeys, check: Check, saved: Iterable[str]) -> KeyPlan:
     notices = [f"the API server needs {added} to read this data, so {host.path} will be updated"]
     if host.text and new_write_keys(host.text, text):
         notices.append(
-            "the added key must be listed first because it has the same name as the current key. As a result, new "
-            "objects will also be encrypted with the added key"
+            "new objects will also be encrypted with the added key, because it has the same name as the current key "
+            "and therefore must be listed first"
         )
     return replace(plan, text=text, notices=tuple(notices))
 

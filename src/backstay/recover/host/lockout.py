@@ -106,8 +106,8 @@ class HostEvidence:
             return f"etcd on {self.name} is not a new, unused cluster"
         if self.kept_keys:
             return (
-                f"{self.kept_keys[0]} on {self.name} still matches the backup, so the other keys on that host may "
-                "have been rotated intentionally"
+                f"{self.kept_keys[0]} on {self.name} still matches the backup, which suggests that the host's other "
+                "keys may have been rotated intentionally"
             )
         if self.successors:
             return f"{self.successors[0]} shows that the saved CA has been replaced"
@@ -287,8 +287,9 @@ def _lost_flags(source: Reading, comparison: SourceComparison, saved: Files, fil
         return ()  # etcd was only emptied, so the operator has changed the flags
     command = (source.base or source).candidate.command_for_companions("saved-files")
     return (
-        "the new installation already uses the keys from the backup, so its flags were not changed. These flags "
-        f"differ from the backup: {', '.join(flags)}. To extract the backed-up manifests, run `{command}`",
+        "the control-plane flags were not restored, because the new installation already uses the keys from the "
+        f"backup. These flags differ from the backup: {', '.join(flags)}. To extract the backed-up manifests, run "
+        f"`{command}`",
     )
 
 

@@ -169,7 +169,7 @@ def refuse_healthy_member(facts: JoinFacts, cluster_name: str) -> None:
     """Raise `ClusterHealthy` if the member of this host serves, or has writes that the cluster lacks, unless its name is typed."""
     if facts.why_healthy and cluster_name != facts.cluster_name:
         raise errors.ClusterHealthy(
-            f"member `{facts.cluster_name}` is healthy or has data that the cluster does not have",
+            f"member `{facts.cluster_name}` either is healthy or has data that is missing from the rest of the cluster",
             where=facts.etcd.endpoint,
             why=facts.why_healthy,
             next_step=f"to replace its data anyway, add {fragment('--cluster-name {}', facts.cluster_name)}",
@@ -224,11 +224,11 @@ def _refuse_old_cluster(options: JoinOptions, members: Sequence[Member], host: H
     old = set(stored(host_facts.data_directory).ids.values())
     if founder and (left := [member for member in members if member.member_id in old]):
         raise errors.HostBound(
-            f"--stand-by was used to make this host wait for {founder} to create a new cluster, so it must not join "
-            "the old cluster",
+            f"this host must not join the old cluster, because it was told (with --stand-by) to wait for {founder} to "
+            "create a new one",
             where=options.url,
-            why=f"this URL points to the old cluster: a recovery assigns new member IDs, but member {left[0].name} "
-            "still has its old ID",
+            why=f"this URL points to the old cluster: member {left[0].name} still has its old ID, whereas a recovered "
+            "cluster would have new member IDs",
             next_step=f"wait until {founder} has created the new cluster, then run the join command shown at the end "
             "of its recovery report",
         )
@@ -278,8 +278,8 @@ def _refuse_halving(replaced: Member | None, others: Sequence[Member]) -> None:
         raise errors.JoinRefused(
             f"the old member {replaced.name} must be removed from the cluster before this host can join",
             where=", ".join(replaced.peer_urls),
-            why="the cluster has only two voting members. The join would stop the old member, and the remaining "
-            "member cannot change the membership without a quorum",
+            why="the cluster has only two voting members. Joining would stop the old member, so the cluster would "
+            "lose quorum and could no longer add or remove members",
             next_step=f"remove the old member while both members are running: `{_leave_command(replaced)}`; then "
             "retry the join",
         )
@@ -339,7 +339,7 @@ def _why_guarded(
     if not members_to_confirm(state, state.members[:1], kept=state.members[1:]):
         return ""
     if not own.serves:
-        return "it has acknowledged writes that are missing from the cluster"
+        return "this member acknowledged writes that the rest of the cluster does not have"
     if serve_together(*state.members):
         return "it is serving read requests"
     return f"it is running as a separate cluster with {counted(own.revision, 'revision')}"

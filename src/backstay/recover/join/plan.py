@@ -130,7 +130,7 @@ def _steps(facts: JoinFacts, aside: Path, exchanges: tuple[DirectoryExchange, ..
     )
     yield PlannedStep(
         name="write",
-        title=f"create {exchanges[0].restored} with a WAL that contains this member's ID and no data",
+        title=f"create {exchanges[0].restored} with an empty WAL that records this member's ID",
         seconds=1.0,
     )
     yield PlannedStep(name="exchange", title=exchange_title(exchanges, "new"), seconds=1.0)
@@ -153,8 +153,8 @@ def _situation(facts: JoinFacts) -> str:
     name = facts.old.own.name
     if facts.why_healthy:
         return (
-            f"this join will replace the data of member {name}, which is either healthy or has data that is missing "
-            "from the cluster"
+            f"joining will replace the data of member {name}, even though that member is healthy or has data that is "
+            "missing from the cluster"
         )
     return f"the cluster is running without {name}"
 
@@ -165,7 +165,7 @@ def _notices(facts: JoinFacts, voters: tuple[str, ...]) -> Iterator[str]:
             f"do not stop or restart {voters[0]} until this host has joined, because no other member has the data"
         )
     if facts.why_healthy:
-        yield Routine(f"you must confirm by typing the name of this host's member because {facts.why_healthy}")
+        yield Routine(f"{facts.why_healthy}, so you must type this host's etcd member name to confirm")
     if facts.rivals:
         listed = ", ".join(map(str, facts.rivals))
         yield (

@@ -131,8 +131,8 @@ def _remove_if_different(work: Work[JoinPlan], membership: Membership, differenc
     raise IncompleteCopy(
         f"{name} did not receive all of the cluster's data, so backstay removed it from the cluster",
         where=work.plan.url,
-        why=f"the member has applied the entire Raft log, but {difference}. This can happen if etcd was previously "
-        "started from a database file without its WAL",
+        why=f"the member has applied the entire Raft log, but {difference}. This can happen if the cluster was once "
+        "started from a database file without the matching WAL",
         next_step=advice(
             "do not use `--resume`. The existing members still have their data, but new members cannot join this "
             "cluster. Cancel this join with `sudo backstay recover --stand-by`. Then stop the clients, save a "
@@ -233,8 +233,8 @@ def _refuse_removed(membership: Membership, plan: JoinPlan) -> None:
     raise LearnerRemoved(
         f"{plan.cluster_name} was removed from the cluster while this host was joining",
         where=plan.url,
-        why="it was removed by an administrator or a controller. If you use Cluster API, set `spec.paused` on the "
-        "Cluster first",
+        why="an administrator or a controller removed the member. If you use Cluster API, set `spec.paused` on the "
+        "Cluster object before you retry the join",
         next_step=advice(
             "do not use `--resume`, which would wait forever. To retry the join, run `sudo backstay recover "
             "--stand-by`, then `sudo backstay recover --join {} --founder {}`",

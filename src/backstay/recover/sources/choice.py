@@ -368,7 +368,7 @@ def why_not_all(local: LocalSource, why_incomplete: str, own: MemberFiles | None
     if local.files is not None and not local.reads_log_of(own):
         is_log_alone = local.fetched is not None and local.rolled_with is None  # its directory is a temporary one
         moved = local.files.log if is_log_alone else local.files.directory
-        return f"etcd may have accepted more writes after {moved} was moved aside or copied"
+        return f"{moved} was moved aside or copied, so it does not contain any writes that etcd may have accepted afterwards"
     return why_incomplete
 
 
@@ -457,7 +457,7 @@ def _describe_lack(comparison: SourceComparison, other: Candidate, chosen: Known
     numbers = f"keys missing from the result: {missing_keys(chosen.fingerprint, theirs)}"
     is_related = chosen.relation_to(comparison.states[other]) is not Relation.UNRELATED
     if is_related and (rewritten := differing_values(chosen.fingerprint, theirs)):
-        numbers += f"; values that differ at the same revision and may be corrupt: {rewritten}"
+        numbers += f"; possibly corrupt values (same revision, different content): {rewritten}"
     problem = _short_problem(comparison, other)
     return f"has {what} ({numbers})" + (f", but cannot be read: {problem}" if problem else "")
 
@@ -473,7 +473,8 @@ def _doubts(comparison: SourceComparison, reading: Reading, title: str) -> Itera
         yield Routine(doubt) if is_own_backup else doubt
     if reading.unread is not None:
         yield Routine(
-            f"the records in {reading.name} have not been verified yet; if they are corrupt, backstay will create a new plan"
+            f"the records in {reading.name} have not been verified yet; if they turn out to be corrupt, backstay will "
+            "create a new recovery plan"
         )
     if reading.local.files is None and (warning := reading.candidate.extra_backup_warning()):
         yield warning
@@ -496,7 +497,10 @@ def _fates(comparison: SourceComparison, chosen: Candidate, released: Collection
         elif backup.is_held:
             yield f"{backup.name} is on hold because it predates a data loss; {fate}"
         elif backup.is_before_gap:
-            yield f"{backup.name} has not been compared with a later backup, so a data loss has not been ruled out; {fate}"
+            yield (
+                f"{backup.name} has not been compared with a later backup, so backstay cannot tell whether etcd has "
+                f"lost data since it was taken; {fate}"
+            )
 
 
 def _last_states(comparison: SourceComparison, chosen: KnownState, command_for: CommandFor) -> Iterator[str]:

@@ -239,7 +239,7 @@ class SourceComparison:
         state = self.states[candidate].fingerprint if candidate in self.states else None
         makers = [recovery for recovery in self._recoveries if state is not None and recovery.has_made(state)]
         if makers and all(recovery.is_rolled_back for recovery in makers):
-            return "it was saved from a recovery that was rolled back"
+            return "it contains data from a recovery that was later rolled back"
         revision = candidate.revision if state is None else state.revision
         last = self._last_recovery_after(candidate, revision)
         if last is None or last in makers:

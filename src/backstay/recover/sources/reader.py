@@ -237,7 +237,7 @@ class Reader(Closing):
                 self._read[directory] = rolled
                 return rolled
         raise errors.RollForwardUnproven(
-            f"no WAL on this host contains the writes that follow {base.name}",
+            f"no WAL on this host contains the writes that were made after {base.name}",
             why="; ".join(failed) or "no data directory on this host contains a WAL",
             next_step="to recover from the backup only, omit --roll-forward",
         )
@@ -426,7 +426,7 @@ class Reader(Closing):
         if isinstance(rolled, Reading):
             return rolled
         failed.append(
-            f"the WAL in {directory.name} does not continue from {base.candidate.title}: {rolled.why or rolled.what}"
+            f"the WAL in {directory.name} cannot be replayed on top of {base.candidate.title}: {rolled.why or rolled.what}"
         )
         return None
 

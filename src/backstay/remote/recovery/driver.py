@@ -145,7 +145,8 @@ class Driver:
         waiting = [name for name in self._doing(Action.BOOTSTRAP, Action.JOIN) if not self._has_begun(name)]
         if waiting and self._state is State.FINISHED:
             raise errors.RecoveryAbsent(
-                f"recovery {plan.id} has already finished, and {waiting[0]} no longer has the recovered data",
+                f"recovery {plan.id} cannot be resumed because it has already finished, although {waiting[0]} no "
+                "longer has the recovered data",
                 next_step=f"start a new recovery: `{self._command(Command(''))}`",
             )
         to_replace = [name for name in waiting if not self._parts[name].is_new]

@@ -183,7 +183,8 @@ def _later_pki(session: Session) -> SavedPki:
     directories = journal_directories(session.host)
     if not directories:
         raise errors.RecoveryAbsent(
-            "this host has not been part of a recovery, so it would be impossible to roll back a change to its keys",
+            "this host has not taken part in a recovery, so backstay would not be able to roll back changes to its "
+            "certificates and keys",
             next_step="recover all hosts using --hosts, --at and --pki restore",
         )
     return SavedPki(session.host, directories[0], session.disk)

@@ -59,8 +59,8 @@ class PkiDecider:
         self._require_equal_authorities()
         if stuck:
             notice = (
-                "nodes and users will remain locked out because the backup does not contain a CA private key "
-                f"required by {stuck}"
+                "nodes and users will remain locked out because the backup does not contain a CA private key that is "
+                f"needed on {stuck}"
             )
             return PkiDecision(omissions=(notice,))
         return PkiDecision(action=action, saved=saved if action.stores_keys else None, omissions=lockout.notices)

@@ -227,7 +227,8 @@ class Planner:
         absent = [member.name for member in verdict.kept if not member.is_examined]
         if absent and needs_tunnel(kept.url, first):
             raise errors.MembersUnaccounted(
-                f"a join requires access to all members, but etcd on {', '.join(absent)} accepts only local clients",
+                f"adding a member requires access to all existing members, but etcd on {', '.join(absent)} accepts "
+                "only local client connections",
                 next_step="add all of the cluster's hosts to --hosts",
             )
         leaving = [entry for entry in kept.lists if any(is_entry_of(entry, one) for one in (*joining, *verdict.gone))]
@@ -456,7 +457,7 @@ def _situation(members: Members, *, is_named: bool, is_reinstalled: bool) -> str
         return "no etcd member is serving requests"
     if is_named:
         return f"etcd is available on {serving}, and this recovery will replace its data"
-    return f"etcd is available on {serving}, but fewer than a majority of the members have all of the data"
+    return f"etcd is available on {serving}, but the complete data is not present on a majority of the members"
 
 
 def _holders_text(state: ClusterState, source: Source) -> str:

@@ -67,9 +67,10 @@ class Refusals:
                     if unread
                     else "",
                     next_step=advice(
-                        "to restore different data, specify the source with --from or --at. To keep the current data "
-                        "and acknowledge a data loss, take a new backup. Then run `backstay status` to find the "
-                        "older backup that is protected by a hold, and release the hold"
+                        "to restore different data, specify the source with --from or --at. If data was lost and you "
+                        "want to accept the loss and keep the current data, first take a new backup. Then run "
+                        "`backstay status` to find the older backup that a hold protects from deletion, and release "
+                        "that hold"
                     ),
                 )
             case verdicts.Reconnect():
@@ -112,8 +113,8 @@ class Refusals:
             raise errors.HostsDiffer(f"two of the hosts are named {twice[0]}")
         if running := [one.name for one in seen.elsewhere if one.name in names and one.status is not Status.SILENT]:
             raise errors.HostsDiffer(
-                f"the member name {running[0]} is configured on a host that has no etcd data, but a member with that "
-                "name is still running on another host"
+                f"a host that has no etcd data is configured with the member name {running[0]}, but a member with "
+                "that name is still running on another host"
             )
         for member in seen.having(Role.MEMBER):
             if member.host in gone or member.name in gone:

@@ -175,7 +175,8 @@ def check_rollback(
     has_changed_members = any(own.has_begun("remove") or own.has_begun("add") for own in recoveries)
     if journal.plan.source is None and (has_changed_members or journal.plan.removed):
         raise errors.RollbackRefused(
-            "a join cannot be rolled back because a removed member can never rejoin the cluster",
+            "a join cannot be rolled back because it removes the old etcd member, and etcd never accepts a removed "
+            "member again",
             next_step="use --resume with the same --hosts, or start a new recovery. The old data has been kept",
         )
     if running := [host.host for host in absent if any(map(accepts, host.peer_urls))]:
@@ -190,7 +191,8 @@ def check_rollback(
         stopping = {*gone, *(host.member for host in journal.plan.hosts)}
         if later := [name_of(member) for member in members if member.name and member.name not in stopping]:
             raise errors.RollbackRefused(
-                f"{', '.join(later)} joined the cluster after this recovery and would keep the recovered data",
+                f"{', '.join(later)} joined the cluster after this recovery and would still have the recovered data "
+                "after a rollback",
                 next_step=advice("remove each of these members first: `sudo backstay recover --leave NAME`"),
             )
     return tuple(loss_of(own, this_host(session, request).tools.credentials, session.clock) for own in recoveries)

@@ -248,8 +248,8 @@ class _Connector:
         if self._needs_volumes and not self._set.claims_of(name) and ends_with_pod(self._set, name):
             raise errors.LayoutUnsupported(
                 "the etcd data is on ephemeral pod storage, which a Job cannot read",
-                next_step="keep taking backups, and move the data to PVCs. Changing the pod template deletes the "
-                "data in all pods",
+                next_step="continue to take backups, and move the etcd data to PVCs. Be aware that changing the pod "
+                "template deletes the current data in all pods",
             )
 
     def _require_tools(self) -> None:

@@ -38,7 +38,7 @@ def _refuse(statefulset: StatefulSet, dangers: Sequence[Obstacle], controllers: 
     if obstacles := [*dangers, *controllers]:
         again = "rerun the command with --skip-preflight" if controllers else "rerun the command"
         raise errors.StartPrevented(
-            f"preflight checks found a conflict with the recovery of {statefulset}, so nothing was changed",
+            f"preflight checks found a problem that could interfere with the recovery of {statefulset}, so nothing was changed",
             why="; ".join(obstacle.why for obstacle in obstacles),
             next_step=f"{'; '.join(obstacle.remedy for obstacle in obstacles)}; then {again}",
         )

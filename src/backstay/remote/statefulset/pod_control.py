@@ -142,7 +142,8 @@ class PodControl:
             "ReadWriteMany" not in self._set.access_modes(one) for one in claims
         ):
             raise errors.ComponentStuck(
-                f"{name} was scheduled on {node}, but the pod's volume is mounted by a backstay Job on {self.nodes[name]}",
+                f"pod {name} was scheduled on node {node}, but a backstay Job has the pod's volume mounted on node "
+                f"{self.nodes[name]}",
                 next_step="the data is not affected: this Job will exit, and the next Job will run on the pod's node",
             )
 

@@ -96,7 +96,7 @@ def open_batch(
         raise damaged(name, "its metadata belongs to a different data file")
     if name.split("/")[1] != notes.lineage:
         raise errors.ChainBroken(
-            f"`{name}` was written for a different directory in the repository and has been moved or copied here",
+            f"`{name}` belongs in a different directory of the repository and has been moved or copied here",
             where=name,
         )
     return Batch(reader, notes)

@@ -439,7 +439,7 @@ def _locked_archive(point: Manifest) -> str:
 def _rolled_back(window: Window, revision: int) -> str:
     other = fragment("--at {}", State.within(window, window.end).address())
     return (
-        f"the change archive also contains revisions later than {revision} whose timestamps are earlier than this "
-        "restore point. Either etcd was restored in the meantime or a clock was wrong. To restore those later "
-        f"revisions, use `{other}`"
+        f"the change archive also contains revisions higher than {revision}, although their timestamps are earlier "
+        "than this restore point. This means that either etcd was restored in the meantime or a clock was wrong. To "
+        f"restore the higher revisions, use `{other}`"
     )

@@ -207,4 +207,6 @@ def _require_followed(repository: Repository, manifest: Manifest) -> None:
         return
     following = _read_or_overtaken(repository, manifest.lineage, manifest.sequence + 1)
     if following.previous != manifest.sha256:
-        raise OvertakenError(f"maintenance has deleted entry {manifest.sequence} from the chain of backups")
+        raise OvertakenError(
+            f"repository maintenance has deleted entry {manifest.sequence} from the signed chain of backups"
+        )

@@ -149,7 +149,9 @@ def decode_change(kind: str, sequence: int, fields: Fields) -> Change:
 def _points(fields: Fields, sequence: int) -> tuple[int, ...]:
     points = tuple(fields.list("points"))
     if not all(type(point) is int and 1 <= point < sequence for point in points):
-        raise damaged(fields.where, "this entry refers to backups that did not exist when the entry was written")
+        raise damaged(
+            fields.where, "this maintenance record refers to backups that did not exist when the record was written"
+        )
     return points
 
 

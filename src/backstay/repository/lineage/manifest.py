@@ -271,7 +271,9 @@ def decode_manifest(
     fields = open_document(document.fields, "manifest", where, repository)
     if fields.text("lineage", object_names.LINEAGE) != lineage or fields.number("sequence", 1) != sequence:
         raise errors.ChainBroken(
-            f"`{where}` contains the content of a different file, so it has been renamed or replaced", where=where
+            f"`{where}` contains the manifest for a different file name, which means that the file has been renamed "
+            "or replaced",
+            where=where,
         )
     parent = fields.optional_object("parent")
     kind = fields.text("kind", "[a-z-]{1,40}")
@@ -317,7 +319,7 @@ def _check_runs(manifest: Manifest) -> None:
         if [run.name for run in manifest.runs] != merged or set(kinds) - {ObjectClass.MERGED}:
             raise damaged(where, "its list of data files does not match the files that were merged")
         if manifest.sealed or manifest.parent is not None:
-            raise damaged(where, "it contains fields that are only valid for a backup")
+            raise damaged(where, "it does not describe a backup, but contains fields that are only valid for backups")
         return
     if kinds[-1:] == [ObjectClass.COMPANIONS]:
         kinds.pop()

@@ -47,8 +47,8 @@ def before_delete(timeline: Timeline, name: str, *, only_backups: bool = False) 
             why="every stored version of the object is already Terminating (since revision "
             f"{terminating.mod_revision} or earlier)",
             next_step=advice(
-                "use an older backup from another repository. Alternatively, if you can use the object in its "
-                "Terminating state, choose a backup from `backstay list REPO`"
+                "use an older backup from another repository. Alternatively, if a version of the object that is "
+                "already Terminating is acceptable, choose a backup from `backstay list REPO`"
             ),
         )
     raise errors.PointNotFound(
@@ -114,7 +114,7 @@ def _unreadable(timeline: Timeline, name: str, item: KeyValue, versions: list[Ve
         step += f"; `{fragment('--at {}', states[1])}` is known to precede the deletion"
     return errors.PointNotFound(
         f"cannot determine when the deletion of `{name}` began",
-        why="backstay cannot determine when the object entered the Terminating state, because these versions are "
+        why="the object may have entered the Terminating state in one of these versions, which are "
         f"encrypted or corrupt: {listed}",
         next_step=step,
     )

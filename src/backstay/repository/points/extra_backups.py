@@ -33,8 +33,8 @@ def extra_backup_warning(repository: Repository, point: Manifest) -> str:
     if not extra_backups(repository, [point]):
         return ""
     warning = (
-        f"{point.id} is an extra (unscheduled) backup. If the backup was triggered by a deletion, it may not contain "
-        "the deleted data"
+        f"{point.id} is an extra (unscheduled) backup. If a deletion triggered this backup, the deleted data may "
+        "already be missing from it"
     )
     earlier = [other for other in read_catalogue(repository).of_cluster(point.cluster) if other.time < point.time]
     if not (regular := regular_backups(repository, earlier)):

@@ -377,7 +377,7 @@ def _in_branch(timeline: Timeline | None, points: Sequence[Manifest], revision: 
     if timeline is not None and timeline.missing_key is not None:
         raise timeline.missing_key
     raise errors.PointNotFound(
-        f"the change archive does not have a branch `{file_id}` that contains revision {revision}",
+        f"the change archive does not have a branch of history named `{file_id}` that contains revision {revision}",
         next_step=advice("list the branches with `backstay list REPO --archive`"),
     )
 

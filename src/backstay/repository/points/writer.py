@@ -242,4 +242,6 @@ def _require_runs(repository: Repository, runs: tuple[RunReference, ...], tip: L
 def _refuse_swept(runs: frozenset[str], manifest: Manifest) -> None:
     """Raise `OvertakenError` if `manifest` is a sweep that deleted any of `runs`."""
     if isinstance(manifest.change, Sweep) and (gone := runs.intersection(manifest.change.deleted)):
-        raise OvertakenError(f"maintenance has deleted {len(gone)} of the files that the new backup depends on")
+        raise OvertakenError(
+            f"repository maintenance has deleted {len(gone)} of the files that the new backup depends on"
+        )

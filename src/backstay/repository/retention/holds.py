@@ -267,7 +267,8 @@ def _own_id(fields: Fields, name: str) -> str:
     """The id, which must match the name of the object. Otherwise a release could be copied to another hold."""
     if fields.text("id") != name:
         raise errors.SignatureWrong(
-            f"`{fields.where}` was signed under a different file name, so it has been copied or moved here",
+            f"the signed contents of `{fields.where}` specify a different file name, which means that the file was "
+            "copied or renamed",
             where=fields.where,
         )
     return name

@@ -115,7 +115,7 @@ def prove_row(
     the floor. Raises the errors of reading too.
     """
     if {original.kind for original in runs} - {ObjectClass.STATE, ObjectClass.MERGED}:
-        raise _unproven(runs, run, "it replaces data files of a type that cannot be merged")
+        raise _unproven(runs, run, "some of the original data files are of a type that cannot be merged")
     wanted, found = _follow(repository, lineage, runs), _follow(repository, lineage, [run])
     if _ends(wanted) != _ends(found):
         raise _unproven(

@@ -37,8 +37,8 @@ class PluginWatch:
         except BackstayError as problem:
             if not self.is_failing:
                 _log.warning(
-                    "the KMS plugin is not responding. The server will keep running but cannot be restarted until "
-                    "the plugin is available",
+                    "the KMS plugin is not responding. The server will keep running, but if it stops, it cannot "
+                    "start again until the plugin is available",
                     extra=fields(error=str(problem)),
                 )
             self.is_failing = True

@@ -206,8 +206,8 @@ def _changes(facts: SourceFacts, changes: Changes, cluster: NewCluster, bump: in
     ]
     if cluster.removed:
         done.append(
-            f"the old members cannot join the new cluster, which has {counted(len(cluster.removed), 'member ID')} on "
-            "its list of removed members"
+            "the old members cannot join the new cluster, because it lists "
+            f"{counted(len(cluster.removed), 'member ID')} as removed"
         )
     if bump:
         why = ""
@@ -300,7 +300,7 @@ def _revision_notice(facts: SourceFacts, *, offers_options: bool) -> str:
     if facts.kubernetes_prefix:
         advice = "stop all API servers before you start etcd, then restart all components that watch objects"
     else:
-        advice = "clients that have seen a later revision will miss changes until you restart them"
+        advice = "clients that have already seen a higher revision will miss updates until you restart those clients"
     if offers_options:
         advice += f". Use {fragment('--bump-revision {}', DEFAULT_BUMP)} to force clients to resync"
         advice += " (`snapshot restore` also requires --mark-compacted)"
@@ -319,7 +319,7 @@ def _steps(facts: SourceFacts, targets: tuple[Target, ...]) -> list[str]:
     directories = ", ".join(str(target.directory) for target in targets)
     return [
         f"read {facts.description} and verify it",
-        f"build a new database of up to {size_text(facts.file_size)} from the source records for {directories}",
+        f"use the source records to build a new database (up to {size_text(facts.file_size)}) for {directories}",
         "read the new database back and compare it with the source",
         f"rename the new {'directories to their final names' if len(targets) > 1 else 'directory to its final name'}",
     ]

@@ -205,8 +205,8 @@ def _why_not_enough(overlap: Overlap, stretch: Stretch, index: int, *, is_restor
         )
     if not overlap.is_distinctive(_later(stretch, index)):
         return (
-            "the WAL and the backup have too little distinctive data in common to confirm that they come from the "
-            "same cluster"
+            "backstay cannot confirm that the WAL and the backup come from the same cluster, because they have too "
+            "little distinctive data in common"
         )
     return ""
 
@@ -226,7 +226,8 @@ def _difference(backup: OpenedStore, state: StoreState, replayed: Replay, index:
         return ""
     if expected is not None or replayed.revision != state.revision:
         return (
-            f"it reaches revision {replayed.revision} by entry {index}, but the backup is at revision {state.revision}"
+            f"replaying the WAL up to entry {index} results in revision {replayed.revision}, whereas the backup is at "
+            f"revision {state.revision}"
         )
     if replayed.count(_ALL_KEYS) != state.count(_ALL_KEYS) or any(
         replayed.read(key) != state.read(key) for key in state.keys(_ALL_KEYS)

@@ -114,14 +114,13 @@ class Replay(StoreState):
         is_assumed = self.compact_revision == self._assumed_compaction
         applied = None if depends_on_release(self, request) else apply_request(self, request)
         if applied is None or applied.refused is request_errors.INVALID_SORT:
-            self.unusable = (
-                "the result of the request depends on the etcd version, and the WAL does not record the result"
-            )
+            self.unusable = "the result of the request depends on the etcd version and is not recorded in the WAL"
         elif applied.refused in (request_errors.UNKNOWN_REQUEST, request_errors.UNKNOWN_ACTION):
             self.unusable = "this version of backstay does not support its request"
         elif applied.refused is request_errors.COMPACTED and is_assumed and isinstance(request.body, requests.Txn):
             self.unusable = (
-                "the request reads an old revision, and the backup does not show if that revision was compacted"
+                "the request reads an old revision, and backstay cannot determine from the backup whether that "
+                "revision had been compacted"
             )
         return applied.records if applied is not None else ()
 

@@ -223,7 +223,7 @@ class _Roll:
             what = counted(rest, "entry", "entries")
             return (
                 Ending.UNCOMMITTED,
-                f"this member has no record of whether the cluster committed the last {what} (see --adopt-log)",
+                f"this member has no record of whether the cluster committed the last {what} in the WAL (see --adopt-log)",
             )
         if highest > stretch.last_index or self._ahead:
             evidence = self._ahead or f"the member had reached entry {highest}"

@@ -134,7 +134,8 @@ class DatabaseWitness(Witness):
             return newest
         if own > revision + max(0, ahead) or own < min(revision + min(0, ahead) - 1, self._compact_revision):
             raise Disagreement(
-                f"{self.name} is inconsistent with the backup because it has revision {own} at WAL entry {index + ahead}"
+                f"{self.name} is inconsistent with the backup because it has revision {own} at WAL entry "
+                f"{index + ahead}, which is outside the expected range for that entry"
             )
         return newest
 

@@ -15,7 +15,7 @@ from backstay.text.values import Revision
 _COMPARED = 10_000
 """How many records are compared to decide whether log and database belong to the same history."""
 
-_ESTIMATED = "the newest database page was lost, so the records recovered from the WAL have estimated revision numbers"
+_ESTIMATED = "the revision numbers of the records recovered from the WAL are estimates, because the newest database page was lost"
 
 
 def apply_log(salvage: Salvage, log: LogRemains, progress: Progress) -> None:

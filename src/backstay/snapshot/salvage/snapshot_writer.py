@@ -31,7 +31,7 @@ def write(salvage: Salvage, target: Path, *, disk: Disk, progress: Progress) -> 
             raise
     # The records contradict each other, so only the newest record of each key can be used.
     salvage.keeps_history = False
-    salvage.notes += ("the records for a key are inconsistent, so the history was omitted",)
+    salvage.notes += ("the revision history was omitted because the records for one of the keys contradict each other",)
     return _write(salvage, target, disk, progress)
 
 

@@ -111,8 +111,8 @@ def _comparison(member: HashSource, confirmed: set[MemberId]) -> Comparison:
     if member.member_id in confirmed:
         return Comparison(member.endpoint, member.member_id, Verdict.SAME)
     why = (
-        "this member was already compared within the last day and does not have a stored compaction hash that would "
-        "allow a quick check"
+        "this member has no stored compaction hash for a quick check, and a full comparison was skipped because the "
+        "member was already compared within the last day"
     )
     return Comparison(member.endpoint, member.member_id, Verdict.NOT_COMPARED, why)
 
@@ -128,8 +128,8 @@ def _differences(
             continue
         stored = hashes[other.member_id]
         if other.member_id in agreement.different if own is None else stored.hash != own:
-            why = f"its hash for the compaction at revision {agreement.revision} was {stored.hash}"
-            why += "" if own is None else f", but the hash on the snapshot's source member was {own}"
+            why = f"this member's stored hash for the compaction at revision {agreement.revision} was {stored.hash}"
+            why += "" if own is None else f", but the member that provided the snapshot had the hash {own}"
             yield Comparison(
                 other.endpoint, other.member_id, Verdict.DIFFERENT, why, stored.hash, stored.compact_revision
             )

@@ -92,7 +92,7 @@ def refuse_other_files(path: Path) -> None:
         head = b"?"
     if file_status.is_symlink(path) or not file_status.is_file(path) or (head and not is_database(head)):
         raise errors.TargetExists(
-            f"refusing to replace `{path}` because it is a link or is not a plain snapshot",
+            f"refusing to replace `{path}` because it is a symbolic link or is not a plain snapshot file",
             where=str(path),
             next_step="specify another file",
         )

@@ -122,7 +122,7 @@ def _hashes_of(store: OpenedStore, inspection: Inspection) -> hash_check.FileHas
 def _refuse_own_difference(source: HashSource, own: Comparison | None) -> None:
     if own is not None and own.verdict is Verdict.DIFFERENT:
         raise errors.SnapshotInvalid(
-            "the keys in the new snapshot do not match the member that sent it",
+            "the keys in the new snapshot differ from the keys on the member that sent the snapshot",
             where=str(source),
             why=own.why,
             next_step="save the snapshot from another member, and check that all members have the same data by "

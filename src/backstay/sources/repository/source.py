@@ -54,8 +54,8 @@ class RepositorySource(Closing):
         manifest, state = self.point.manifest, self.state
         if state.is_archived:
             return (
-                f"{manifest.cluster} as of {state.time:%Y-%m-%d %H:%M:%S}Z at revision {state.revision}, "
-                f"archived after backup {manifest.id}, in {self._location}"
+                f"{manifest.cluster} as of {state.time:%Y-%m-%d %H:%M:%S}Z at revision {state.revision}, from the "
+                f"changes archived after backup {manifest.id} in {self._location}"
             )
         at = "" if self._revision == self._view.revision else f" at revision {self._revision}"
         return (

@@ -223,7 +223,7 @@ def _without_version_gaps(
         close_version_gaps(database, path, locks, disk)
     except (errors.TargetFull, errors.TargetUnwritable) as problem:
         return database, [GAPS_LEFT.at(DATABASE, f"the file could not be rewritten: {problem.what}")]
-    _log.info("repaired %s, in which an earlier release had left keys with non-consecutive version numbers", path)
+    _log.info("repaired non-consecutive key version numbers that an earlier release had written to %s", path)
     state.index.compact(stored_compact_revision(database))  # the index must not name records that the new file lacks
     mended = open_base(path)
     state.base = Base(mended)
@@ -322,7 +322,7 @@ def _refuse_damage(directory: Path, database: Database, log: Log) -> None:
     if log.last_index < applied:
         why = f"the database includes entry {applied}, but the WAL ends at entry {log.last_index}"
     elif log.entries and log.entries[0].index != applied + 1:
-        why = f"the database ends at entry {applied}, but the WAL resumes at entry {log.entries[0].index}"
+        why = f"the database ends at entry {applied}, but the next entry in the WAL is {log.entries[0].index}"
     if why:
         raise _mismatch(directory, why, _without_log(directory))
 

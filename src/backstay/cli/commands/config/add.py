@@ -86,8 +86,8 @@ def command(
     existing = setup_keys(chosen.repositories, of_others, call.reporting, root_key, searched)
     if existing is None:
         raise errors.KeyUnavailable(
-            "cannot reuse the existing keys, because backstay could not reach an encrypted repository that this user "
-            f"backs up `{chosen.name}` to",
+            "cannot reuse the existing keys, because backstay could not reach any encrypted repository where this "
+            f"user stores backups of `{chosen.name}`",
             next_step=advice(
                 "run the command with sudo on a host that takes backups. Alternatively, {}", advice(_BY_HAND)
             ),

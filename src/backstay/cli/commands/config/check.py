@@ -113,8 +113,8 @@ def _wrong_references(path: Path, configuration: Configuration, call: Call) -> I
                 line=line_of(lines_of_keys(text_with_newlines(path.read_bytes())), ("alert",)),
                 key="alert",
                 problem=f"{problem.file} cannot be used: {problem.why}",
-                expected="a file that contains one receiver, such as a webhook URL",
-                suggestion="write the receiver to that file with mode 0600, or correct the path",
+                expected="a file that contains one alert destination, such as a webhook URL",
+                suggestion="write the alert destination to that file and set the file's mode to 0600, or correct the path",
             )
 
 
@@ -137,7 +137,8 @@ def _wrong_keys(path: Path, configuration: Configuration, call: Call) -> Iterato
                 line=line_of(lines, key),
                 key=".".join(key),
                 problem=f"{configuration.repositories[name].identity} cannot decrypt this repository",
-                expected=f"the key of a recipient listed by `{suggest(OWN, 'backstay recipient list {}', name)}`",
+                expected="the private key of one of the recipients listed by "
+                f"`{suggest(OWN, 'backstay recipient list {}', name)}`",
                 suggestion="specify one of those keys, or add this key with `backstay recipient add`",
             )
 

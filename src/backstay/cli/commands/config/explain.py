@@ -27,8 +27,8 @@ from backstay.text.values import span_text
 _FILES = {Form.REPOSITORY: "backstay", Form.PLAIN: "plain"}
 _MAINTAINS = "the host that takes the backups, which also runs a daily restore test"
 _DOES_NOT_MAINTAIN = (
-    "only a host that runs `backstay run --identity`; "
-    "set `maintain = true` to let the backup host delete expired backups"
+    "only a host that runs `backstay run --identity`; to let the host that takes the backups also delete expired "
+    "ones, set `maintain = true`"
 )
 
 

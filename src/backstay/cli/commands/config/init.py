@@ -415,7 +415,10 @@ def _asked(cluster: str, tier: str, alert: tuple[str, ...]) -> tuple[tuple[str, 
             click.echo(f"  {built_in.name}: a backup every {built_in.every}, kept {built_in.keep}", err=True)
         tier = click.prompt("Backup tier", type=click.Choice(list(BUILT_IN)), default=_TIER, err=True)
     if not alert:
-        question = "Send failure alerts to (email address, https://WEBHOOK or path of an executable; Enter for none)"
+        question = (
+            "Where to send failure alerts (an email address, https://WEBHOOK or the path of an executable; press "
+            "Enter to skip)"
+        )
         alert = (click.prompt(question, default="", show_default=False, err=True),)
     return (location,), cluster, tier, alert
 

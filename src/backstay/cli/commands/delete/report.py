@@ -164,16 +164,19 @@ def _remainder_text(remainder: Remainder) -> str:
             )
         case Holder.LATER_BACKUPS:
             subject = counted(count, "later backup contains", "later backups contain")
-            return f"{subject} the parts of this data that were still in etcd or its revision history, and will be kept {until}."
+            return (
+                f"{subject} any of this backup's data that was still in etcd or its revision history when the later "
+                f"backup was taken. That data will be kept {until}."
+            )
         case Holder.EARLIER_BACKUPS:
             return (
-                f"{counted(count, 'earlier backup contains', 'earlier backups contain')} the parts of this data that "
-                f"already existed at the time, and will be kept {until}."
+                f"{counted(count, 'earlier backup contains', 'earlier backups contain')} any of this backup's data "
+                f"that already existed when the earlier backup was taken. That data will be kept {until}."
             )
         case Holder.ARCHIVE:
             return (
-                f"The change archive also contains every value that was written and will be kept {until}. However, "
-                "you may no longer be able to restore to a time just before or after this backup."
+                "The change archive also contains every value that was written to etcd, and the archive will be kept "
+                f"{until}. However, you may no longer be able to restore to a time just before or after this backup."
             )
 
 

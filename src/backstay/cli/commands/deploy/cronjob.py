@@ -63,7 +63,8 @@ def checked_service(deployment: Deployment, service: ServiceOptions) -> ServiceO
             raise _refusal(f"{path} would not be available in the pods", f"add --{name}-secret SECRET/KEY")
     if len(deployment.places) != bool(service.backups_claim):
         raise _refusal(
-            "a directory repository must be stored on a PVC, and a PVC requires exactly one directory repository",
+            "the PVC for backups does not match the repositories: a directory repository needs a PVC, and the PVC "
+            "can be used only if there is exactly one directory repository",
             "specify the PVC with --backups-claim, or use only buckets",
         )
     for authority in deployment.authorities:
@@ -81,7 +82,11 @@ def checked_service(deployment: Deployment, service: ServiceOptions) -> ServiceO
 
 
 def _refusal(why: str, next_step: str) -> errors.BackstayError:
-    return errors.Usage("cannot generate the pods for an etcd cluster behind a Service", why=why, next_step=next_step)
+    return errors.Usage(
+        "cannot generate the backup CronJob for an etcd cluster that is accessed through a Service",
+        why=why,
+        next_step=next_step,
+    )
 
 
 @own_command(
@@ -176,8 +181,8 @@ def _refusal(why: str, next_step: str) -> errors.BackstayError:
 @click.option(
     "--cluster-dns",
     is_flag=True,
-    help="Use the cluster DNS so that the pods can resolve Service names. If the cluster DNS is down, the pods then "
-    "cannot resolve any names.",
+    help="Use the cluster DNS so that the pods can resolve Service names. With this option, the pods cannot resolve "
+    "any names while the cluster DNS is down.",
 )
 @click.option("--openshift", is_flag=True, help="Add the SecurityContextConstraints that the pods need on OpenShift.")
 @click.option(
@@ -415,8 +420,9 @@ def _tell_changes_at_risk(options: PodOptions, deployment: Deployment, reporting
         )
     if not (options.node or deployment.service_namespace):
         reporting.warn(
-            f"if the cluster has several control-plane nodes, {at_risk}, because a pod cannot read backstay's state "
-            "directory on another node; add --node NAME"
+            f"if the cluster has several control-plane nodes, {at_risk}. This is because a pod that runs on a "
+            "different node cannot read backstay's state directory from the previous run; add --node NAME to keep "
+            "the pods on one node"
         )
 
 

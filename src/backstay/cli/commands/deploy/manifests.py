@@ -77,7 +77,8 @@ def manifests_heading(deployment: Deployment, options: PodOptions, alert_keys: M
         )
     if not options.node and options.service is None:
         lines.append(
-            "With several control-plane nodes, use --node; otherwise the first backup on each node is a full backup."
+            "If the cluster has several control-plane nodes, use --node to run every job on the same node; "
+            "otherwise, each node starts with a full backup."
         )
     now = suggest(ROUTINE, "kubectl create job {} --from=cronjob/{} {}-now", where, deployment.name, deployment.name)
     lines.append(f"To run a job immediately:  {now}")

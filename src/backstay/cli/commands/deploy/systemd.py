@@ -97,8 +97,9 @@ lazy from backstay.remote.rollout import Rollout, ThisMachine
     type=click.Path(path_type=Path),
     multiple=True,
     metavar="FILE",
-    help="The recovery kit used to create repositories and authorise new hosts. May be repeated; new repositories "
-    "use the first kit. Kits stored next to backstay.toml are also tried when authorising hosts.",
+    help="The recovery kit used to create repositories and authorise new hosts. May be repeated, in which case the "
+    "first kit is used to create repositories. To authorise hosts, backstay also tries any kits in the same "
+    "directory as backstay.toml.",
 )
 @click.option(
     "--recipient",

@@ -61,13 +61,13 @@ class DiffFormat(Enum):
     "--at-a",
     default=None,
     metavar="BACKUP",
-    help="The backup to read from source A, or the revision number if A is not a repository.",
+    help="The backup to read if source A is a repository. If A is not a repository, specify a revision number instead.",
 )
 @click.option(
     "--at-b",
     default=None,
     metavar="BACKUP",
-    help="The backup to read from source B, or the revision number if B is not a repository.",
+    help="The backup to read if source B is a repository. If B is not a repository, specify a revision number instead.",
 )
 @click.option(
     "--from", "first", type=click.IntRange(min=1), help="The older revision when comparing two revisions of A."

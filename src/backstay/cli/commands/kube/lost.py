@@ -227,8 +227,8 @@ def _present_source(call: Call, kube: KubeSettings, first: str) -> str:
             return _LIVE
     except errors.BackstayError as problem:
         call.reporting.warn(
-            "etcd cannot be read, so the most recently backed-up data is used instead. The comparison does not "
-            f"include later changes: {problem.what}",
+            "the comparison uses the most recently backed-up data and does not include later changes, because etcd "
+            f"cannot be read: {problem.what}",
             code=problem.kind.code,
         )
     kube.sources.on_omission()

@@ -33,7 +33,7 @@ _COST_OF_REPLACEMENT = {
     "jobs.batch": "it will run again",
     **dict.fromkeys(
         ("deployments.apps", "daemonsets.apps", "statefulsets.apps"),
-        "its pods keep running, including those that do not match the old selector",
+        "its existing pods keep running, even if they do not match the selector being restored",
     ),
 }
 _OLD_CLUSTER = (
@@ -75,7 +75,10 @@ def _changes(plan: Plan) -> Iterator[str]:
         yield "PATCH   backup -> patched"
         yield from _patch_lines(patched)
     if spared := [_title(step) for step in plan.steps if step.is_spared]:
-        yield f"NO PATCH  {_named(spared)}: patches apply only to objects that are created or specified by name"
+        yield (
+            f"NO PATCH  {_named(spared)}: not patched because they already exist; to patch an existing object, "
+            "specify it by name"
+        )
 
 
 def _deletions(plan: Plan) -> Iterator[str]:
@@ -111,7 +114,10 @@ def _waiting_objects(plan: Plan) -> Iterator[str]:
         yield from (f"  {_title(step)}  {printable(step.held)}" for step in held[:_MOST_NAMED])
         yield from _more(held)
     if deferred := list(plan.of(Action.DEFER)):
-        yield from ("", "LATER  cannot be read yet; any that are missing will be created last")
+        yield from (
+            "",
+            "LATER  the API server cannot read these resource types yet; missing objects will be created last",
+        )
         yield from _deferred_lines(deferred)
 
 
@@ -124,7 +130,10 @@ def _conflicts(plan: Plan) -> Iterator[str]:
         yield from ("", "CONFLICT  left unchanged unless you add --overwrite TYPE/NAME")
         yield from _differing(conflicts)
     if later := [step for step in updatable if step.is_later_work]:
-        yield from ("", "CHANGED SINCE  not part of the incident, so left unchanged")
+        yield from (
+            "",
+            "CHANGED SINCE  these objects are left as they are, because their changes are unrelated to the incident",
+        )
         yield from _differing(later)
     fixed = [step for step in plan.steps if step.fixed_fields and not (step.prospect and step.reference in in_the_way)]
     if fixed:
@@ -139,7 +148,11 @@ def _other_differences(plan: Plan) -> Iterator[str]:
         yield from ("", "ADDED  since the backup; deleted only with --prune")
         yield from _addition_lines(staying)
     if doubted := [_title(step) for step in plan.steps if step.is_in_doubt]:
-        yield from ("", f"EARLIER  {_named(doubted)}: modified or added just before this restore point; not reverted")
+        yield from (
+            "",
+            f"EARLIER  {_named(doubted)}: not reverted, because the restore point already includes their last change, "
+            "which may be part of the incident",
+        )
 
 
 def _storage(plan: Plan) -> Iterator[str]:
@@ -188,7 +201,7 @@ def _rest_of_accident(plan: Plan) -> Iterator[str]:
     if plan.unrelated:
         yield from (
             "",
-            "NOT RESTORED  deleted around the same time, but not selected or required",
+            "NOT RESTORED  deleted around the same time, but neither selected nor needed by a selected object",
             f"  {printable(summary(plan.unrelated))}",
         )
 
@@ -260,7 +273,7 @@ def result_text(plan: Plan) -> str:
     uids = {written.reference: text(written.living, "metadata", "uid") for written in done}
     for step in done:
         lines += [
-            f"  {_title(step)}  contains the old UID of {reference}; the new UID is {uids[reference]}"
+            f"  {_title(step)}  still refers to {reference} by its old UID; the new UID is {uids[reference]}"
             for reference in step.former_uids
             if uids.get(reference)
         ]
@@ -345,7 +358,7 @@ def warnings_of(plan: Plan, copy: NamespaceCopy | None) -> Iterator[str]:
         for step in plan.attempted:
             yield from (f"{_title(step)} {note}" for note in copy.notes_on(step.identity, step.stored))
         for reference, paths in copy.outside.items():
-            yield f"{reference} refers to the original instead of the copy in {_named(paths)}"
+            yield f"{reference} still refers to the original, not to the restored copy, in these fields: {_named(paths)}"
 
 
 def gap_plain(gap: Gap | None, now: datetime) -> Plain:
@@ -498,7 +511,9 @@ def _fixed_lines(step: Step) -> Iterator[str]:
 
 def _in_the_way(plan: Plan) -> Iterator[str]:
     staying = [obstacle for obstacle in plan.obstacles if not obstacle.is_allowed and not obstacle.is_gone]
-    return _obstacles(plan, staying, "IN THE WAY  these steps are performed only with --replace")
+    return _obstacles(
+        plan, staying, "IN THE WAY  these objects block the restore; add --replace to perform the steps below"
+    )
 
 
 def _obstacles(plan: Plan, obstacles: Sequence[Obstacle], heading: str) -> Iterator[str]:
@@ -527,7 +542,7 @@ def _removal_text(obstacle: Obstacle) -> str:
         case ObstacleKind.IN_USE:
             return (
                 "set the reclaim policy to Retain to keep the data, then remove the finalizers and recreate the "
-                "object; pods keep running"
+                "object; the pods that use it keep running"
             )
         case ObstacleKind.FIXED_FIELD if obstacle.starts_rollout:
             return "delete and recreate the object; a rollout then replaces the pods that match the old selector"
@@ -594,7 +609,10 @@ def _omissions(plan: Plan) -> Iterator[str]:
     if left := [step for step in reversed(plan.steps) if step.is_left_out and not _is_routine(step)]:  # owners first
         yield from ("", "LEFT OUT", *_by_reason(left, lambda step: step.why))
     if unseen := [_title(step) for step in plan.steps if step.is_unseen and not step.problem]:
-        yield from ("", f"UNKNOWN  {_named(unseen)}: skipped; backstay cannot check whether the cluster contains them")
+        yield from (
+            "",
+            f"UNKNOWN  {_named(unseen)}: skipped because backstay cannot check whether they exist in the cluster",
+        )
     if plan.lacks:
         yield from ("", "LACKING")
     for lack in plan.lacks[:_MOST_LISTED]:

@@ -163,7 +163,7 @@ def _say_no_match(call: Call, objects: Objects, types: str, namespace: str | Non
     else:
         call.reporting.note(_NO_MATCH)
     if period := period_of_opened(objects, call.now()):
-        call.reporting.note(f"{period}; use --history without --at to search all retained data")
+        call.reporting.note(f"{period}; to search all retained data, add --history and omit --at")
 
 
 def _is_there(objects: Objects, resources: list[Resource], namespace: str | None) -> bool:

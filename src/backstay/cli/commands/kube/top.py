@@ -109,9 +109,9 @@ def _top_text(usage: Usage) -> str:
             ("MOST WRITTEN", "TIMES", "STORED"),
             [(name_cell(name, 16), *counts) for name, *counts in usage.most_written],
         ),
-        f"leases: {usage.leases} with {usage.leased_keys} keys; events: {events.live} live, {events.history} "
-        f"superseded or expired, {(events.live + events.history) / max(1, total.live + total.history):.1%} of all "
-        "stored writes",
+        f"leases: {usage.leases}, with {usage.leased_keys} keys attached; Events: {events.live} live and "
+        f"{events.history} superseded or expired, which together make up "
+        f"{(events.live + events.history) / max(1, total.live + total.history):.1%} of all stored writes",
     ]
     first, *tables, last = parts
     return "\n\n".join([paragraph(first, indent=""), *tables, paragraph(last, indent="")])

@@ -161,7 +161,10 @@ def answer(call: Call, *, words: tuple[str, ...]) -> int:
     current = practice.inside()
     why = practice.answer(current, " ".join(words))
     facts = len(current.lab.facts) + 1
-    text = why or f"Correct. That is goal 1 of {facts}. Run `{output.command_name()} check` to see what remains."
+    text = (
+        why
+        or f"Correct. You have completed goal 1 of {facts}. Run `{output.command_name()} check` to see what remains."
+    )
     call.show({"right": not why, "why": why}, lambda: text)
     return ExitStatus.OK if not why else ExitStatus.WARNINGS
 

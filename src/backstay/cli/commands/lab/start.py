@@ -176,8 +176,8 @@ def _opening(current: Current, supervisor: Supervisor, took: float) -> str:
     lines = [f"The cluster is up ({took:.0f} s, {who}). The rest of this machine is not affected."]
     if supervisor.refused:
         lines.append(
-            "The lab's tools refuse to connect to addresses outside the lab, but this kernel cannot isolate other "
-            "programs in the same way."
+            "The lab's own tools refuse to connect to addresses outside the lab. Other programs can still reach "
+            "those addresses, because this kernel cannot isolate them."
         )
     if current.lab.disk_mebibytes and not supervisor.has_disk:
         lines.append(

@@ -151,9 +151,9 @@ _PATH = click.Path(path_type=Path, readable=False)
     "--for",
     "whom",
     metavar="NAME",
-    help="Print the restore commands for this Kubernetes distribution "
-    f"({', '.join(distribution.value for distribution in Distribution)}). With --stand-by, NAME is instead the etcd "
-    "member name of the host that will recover the cluster.",
+    help="Print the restore commands for the Kubernetes distribution NAME "
+    f"({', '.join(distribution.value for distribution in Distribution)}). When used with --stand-by, this option "
+    "instead specifies the etcd member name of the host that will recover the cluster.",
 )
 @click.option(
     "--apply",
@@ -180,22 +180,24 @@ _PATH = click.Path(path_type=Path, readable=False)
     "--cluster-name",
     default="",
     metavar="NAME",
-    help="Confirm replacing a healthy cluster, or a --rollback that discards more than a day of writes. NAME is this "
-    "host's etcd member name (the node name on kubeadm), not the cluster name in backstay.toml.",
+    help="Confirm that you want to replace a healthy cluster, or to discard more than a day of writes with "
+    "--rollback. NAME is this host's etcd member name (the node name on kubeadm), not the cluster name in "
+    "backstay.toml.",
 )
 @click.option(
     "--lease",
     type=click.Choice(["drop-stale", "keep"]),
-    help="How to restore leases if non-Kubernetes data may be missing recent writes. `drop-stale` (the default) "
-    "deletes short-lived leases and their keys so that previous owners do not regain their locks. `keep` restores "
-    "all leases.",
+    help="How to handle leases when the restored data is not from Kubernetes and may be missing recent writes. "
+    "`drop-stale` (the default) deletes short-lived leases and their keys so that previous owners do not regain "
+    "their locks. `keep` restores all leases.",
 )
 @click.option(
     "--pki",
     type=click.Choice(["restore", "keep"]),
     help="Which keys to use if this host's CAs or service account signing key differ from the backup. `restore` "
-    "installs the backup's keys and control-plane flags (also possible after the recovery); `keep` leaves the keys "
-    "unchanged. Default: `restore` after a reinstallation, `keep` after a CA rotation, otherwise prompt.",
+    "installs the backup's keys and control-plane flags, and can also be used after the recovery. `keep` leaves the "
+    "keys unchanged. The default is `restore` after a reinstallation and `keep` after a CA rotation; in other cases, "
+    "backstay asks you.",
 )
 @switch_option("--skip-hash-check", help="Skip the SHA-256 check. Required for a bare `member/snap/db` file.")
 @switch_option(

@@ -40,7 +40,7 @@ def plan_text(plan: ClusterPlan, *, in_full: bool) -> str:
 def _bootstrap_rows(plan: ClusterPlan, source: PlannedSource) -> list[tuple[str, object]]:
     restarts = "etcd and the control plane on all hosts"
     if plan.scaled:
-        restarts = f"every pod ({plan.scaled} is scaled to 0, then scaled up as members join)"
+        restarts = f"all pods ({plan.scaled} is scaled down to 0 replicas, then scaled back up as the members join)"
     return [
         reports.restores_row(source.row, source.missing_keys, host=_hosts(plan, Action.BOOTSTRAP)),
         reports.loses_row(
@@ -144,5 +144,8 @@ def rollback_plan_text(plan: ClusterPlan, losses: Sequence[RollbackLoss], *, has
 def rollback_text(report: ClusterRollback) -> str:
     """The report of a rollback."""
     kept = [("Kept", f"{path} on {host}") for host, paths in report.kept.items() for path in paths]
-    state = ("State", "the same as before the recovery, so hosts whose data was corrupt or missing are still down")
+    state = (
+        "State",
+        "all hosts are as they were before the recovery, so hosts whose data was corrupt or missing are still down",
+    )
     return pairs([("Rolled back", f"{reports.recovery_title(report.id)} on {', '.join(report.kept)}"), *kept, state])

@@ -39,12 +39,12 @@ from backstay.text.values import span_text
 _LONGEST_QUESTION = 72
 _PKI = {
     PkiAction.RESTORE: "the saved CAs, service account key and flags are restored so that the nodes can reconnect (use --pki keep "
-    "to opt out)",
+    "to keep the current ones)",
     PkiAction.KEEP: "the current CA and service account key are kept, so the original nodes and users cannot connect (use --pki "
     "restore to restore the saved keys)",
     PkiAction.KEEP_ROTATED: "the current keys are kept because the CA or service account key was rotated after this backup "
     "(use --pki restore to restore the saved keys)",
-    PkiAction.ASK: "differ from the backup, so you must choose --pki restore or --pki keep",
+    PkiAction.ASK: "the current keys differ from the keys in the backup, so you must choose --pki restore or --pki keep",
 }
 _PKI_RESTORED = "the saved CAs, service account key and flags are restored"
 
@@ -142,7 +142,9 @@ def _effects(plan: RecoverPlan | JoinPlan) -> list[tuple[str, object]]:
         ("Restarts", "nothing; start etcd manually afterwards" if plan.start_command else restart),
         (
             "Old data",
-            f"kept as {kept}" if plan.has_database else "no database remains; any other etcd files are moved aside",
+            f"kept as {kept}"
+            if plan.has_database
+            else "there is no database to keep; any other etcd files are moved aside",
         ),
     ]
 
@@ -439,7 +441,7 @@ def pki_plan_text(plan: PkiPlan) -> str:
         ("Keys", f"{_PKI_RESTORED} so that the nodes can reconnect"),
         ("Locks out", "clients with a certificate or token issued since the reinstallation"),
         ("Restarts", f"etcd, the control plane and the kubelet on {', '.join(plan.hosts)}"),
-        ("Data", "unchanged; --rollback reverts the keys along with the entire recovery"),
+        ("Data", "unchanged; --rollback would undo the entire recovery, not just the change of keys"),
     ]
     return "\n\n".join([*notes(plan.omissions), pairs(rows)])
 
@@ -454,7 +456,7 @@ def pki_question_text(doubt: str) -> str:
             "restore",
             "restore the saved keys and flags so that the nodes and users of the backed-up cluster can connect",
         ),
-        ("keep", "keep the current keys, for example if they replaced compromised ones"),
+        ("keep", "keep the current keys, for example if you replaced the saved keys because they were compromised"),
     ]
     return f"{heading}\n\n{pairs(rows)}\n"
 

@@ -19,8 +19,8 @@ def loss_rows(losses: Sequence[RollbackLoss]) -> list[tuple[str, object]]:
     lost = f"{loss}{kept}"
     if all(one.old_data is not OldData.PRESENT for one in losses):
         lost = (
-            f"all keys on {', '.join(one.member for one in losses)}, which had no data before the recovery; the "
-            "recovered data directory stays on disk"
+            f"all keys on {', '.join(one.member for one in losses)}, because there was no data there before the "
+            "recovery; the recovered data directory stays on disk"
         )
     return [("Loses", lost)]
 

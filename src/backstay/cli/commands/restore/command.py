@@ -76,8 +76,8 @@ lazy from backstay.resolve.decryption_keys import decryption_of
     "target",
     default="",
     metavar="FILE|DIR/",
-    help="The snapshot file or data directory to create. A data directory is created if the name ends with / or is "
-    "default.etcd.",
+    help="The snapshot file or data directory to create. To create a data directory, end the path with / or use the "
+    "name default.etcd.",
 )
 @click.option(
     "--plan",
@@ -331,7 +331,7 @@ def as_data(restored: RestoredPoint, state: State) -> dict[str, Plain]:
 def as_text(restored: RestoredPoint, state: State, *, in_full: bool) -> str:
     """The result for people: one sentence, and what they must know to use it. `in_full` adds the proof and every change."""
     plan, directory_plan = restored.plan, restored.directory_plan
-    origin = f" from {name}" if (name := implied_repository()) else ""
+    origin = f" in {name}" if (name := implied_repository()) else ""
     following = _next_with_file(plan) if in_full else ""
     return restored_text(
         f"{state_name(state)}{origin}",
@@ -345,15 +345,18 @@ def as_text(restored: RestoredPoint, state: State, *, in_full: bool) -> str:
 
 def _details(restored: RestoredPoint, state: State) -> list[tuple[str, object]]:
     plan = restored.plan
-    proven = "SHA-256 of all pages, HASH and HashKV; read back from disk"
+    proven = "SHA-256 of all database pages, and etcd's HASH and HashKV values; the result was read back from disk"
     if plan.manifest.is_state_only:
-        proven = "digests of the current keys and the other buckets; read back from disk"
+        proven = "digests of the current keys and of the other database buckets; the result was read back from disk"
     elif plan.is_archived:
         proven = (
             "SHA-256 of each object and the signed records of the change archive; the result was read back from disk"
         )
     elif plan.is_of_history:
-        proven = f"digests of all records; records up to revision {plan.revision} were restored and read back from disk"
+        proven = (
+            f"digests of all records; the records up to revision {plan.revision} were restored, and the result was "
+            "read back from disk"
+        )
     rows: list[tuple[str, object]] = [
         *state_rows(state, plan.facts, restored.rebuilt.keys),
         ("Restored", f"{plan.target}, {_kind(plan.directory)}"),

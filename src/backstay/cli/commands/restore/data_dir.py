@@ -100,8 +100,9 @@ def directory_options(function: CommandBody) -> CommandBody:
         add(["--wal-dir"], metavar="DIR", help="Store the write-ahead log in this directory instead of member/wal."),
         SwitchOption(["--all-members"], default=False, section=SECTION, help="Create a NAME.etcd directory for each member."),
         add(["--bump-revision"], type=click.IntRange(0, _MOST), metavar="NUMBER",
-            help="Bump the revision by NUMBER and compact older revisions. Default: 1000000000, or a larger multiple "
-            "of it if the repository shows that the revision was already bumped after this backup."),
+            help="Bump the revision by NUMBER and compact older revisions. The default is 1000000000. If the "
+            "repository shows that the revision was already bumped after this backup was taken, the default is a "
+            "larger multiple of 1000000000."),
         SwitchOption(["--keep-revision"], default=False, section=SECTION, help="Do not bump the revision."),
         add(["--leases", "--lease"], type=click.Choice([treatment.value for treatment in LeaseTreatment]),
             help="How to restore leases. `keep` (the default) restores them unchanged; `refresh` resets them to "

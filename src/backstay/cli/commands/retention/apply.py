@@ -58,7 +58,7 @@ def apply_plan(call: RepositoryCall, *, retention: RetentionOptions, wanted: str
             )
         if plan.refused:
             raise errors.RetentionRefused(
-                "a safety check rejected the plan, so no backups were marked for deletion",
+                "the retention plan failed a safety check, so no backups were marked for deletion",
                 where=call.location,
                 why="; ".join(f"{WHY_REFUSED[guard]} ({guard.value})" for guard in plan.refused),
             )

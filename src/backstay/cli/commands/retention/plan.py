@@ -30,7 +30,7 @@ SHORT_HASH = 8
 
 WHY_REFUSED = {
     Guard.WINDOW_REDUCED: "the policy has a shorter retention period than before",
-    Guard.HISTORY_REDUCED: "the revision history has a shorter retention period than before",
+    Guard.HISTORY_REDUCED: "the policy keeps the revision history for a shorter time than before",
     Guard.MANY_POINTS: "more than 20% of all backups would be deleted",
     Guard.YOUNG_POINTS: "backups less than 24 hours old would be deleted",
     Guard.HEAD_SHRANK: "more than half of the keys are missing from the latest backup",
@@ -72,11 +72,7 @@ def plan(call: RepositoryCall, *, retention: RetentionOptions, now: str) -> int:
             if lost
             else ""
         )
-        unknown = (
-            "\nParts of the change archive may also be removed. To see which, add --identity FILE."
-            if lost is None
-            else ""
-        )
+        unknown = "\nArchived changes may also be deleted. To see which, add --identity FILE." if lost is None else ""
         return archive + as_text(plan, policy_source, verbose=call.reporting.verbose) + unknown + _how_to_apply(plan)
 
     call.show(data, text)
@@ -139,7 +135,9 @@ def as_text(plan: Plan, policy_source: str, *, verbose: bool) -> str:
         stay = counted(len(decision.keep), "backup will be kept", "backups will be kept")
         frees = f", freeing {size_text(plan.freed_bytes)}" if plan.frees else ""
         lines += [f"{stay} and {len(decision.drop) or 'none'} can be deleted{frees}."]
-        lines += ["* The backup keeps all of its keys but loses their older revisions."] if fading else []
+        lines += (
+            ["* All keys in this backup will be kept, but their older revisions will be deleted."] if fading else []
+        )
         policy = f"Retention policy: {rules} (from {policy_source}); {ZONE_NOTE}."
     else:
         lines.append(

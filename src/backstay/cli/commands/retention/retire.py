@@ -22,7 +22,7 @@ from backstay.resolve.retention_policy import configured_policies, with_entry_of
     "--cluster",
     required=True,
     metavar="NAME",
-    help="The name of the cluster to retire, which is no longer backed up to REPO.",
+    help="The name of the cluster to retire. backstay will no longer expect backups of this cluster in REPO.",
 )
 def retire(call: RepositoryCall, *, cluster: str) -> None:
     """Stop expecting backups from a cluster that has been decommissioned, renamed or moved to another repository.

@@ -88,9 +88,9 @@ def plan_text(plan: AgentPlan) -> str:
     )
     if plan.is_extra_due:
         head += (
-            ", and take an extra backup because of a deletion"
+            ", and take an extra backup triggered by a deletion in the cluster"
             if plan.due
-            else ", except for an extra backup because of a deletion"
+            else ", except for an extra backup triggered by a deletion in the cluster"
         )
     rows = [(name, time_cell(next_run.start), next_run.why.description) for name, next_run in plan.plans.items()]
     problems = [f"{name} is unreachable: {problem}" for name, problem in plan.unreachable.items()]

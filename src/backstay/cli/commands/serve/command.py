@@ -99,14 +99,12 @@ def connection_help(url: str) -> str:
     help="The restore point to serve with --from REPO: `latest`, a tag, a backup ID, a revision, a time, or "
     "before-delete:KEY. Default: the most recent data, including archived changes.",
 )
-@click.option(
-    "--cluster", default="", metavar="NAME", help="The cluster whose backup to serve when you use --from REPO."
-)
+@click.option("--cluster", default="", metavar="NAME", help="With --from REPO, serve a backup of this cluster.")
 @click.option(
     "--scratch",
     type=click.Path(path_type=Path, file_okay=False),
     metavar="DIR",
-    help="The directory in which the backup is restored to a temporary file when you use --from REPO.",
+    help="With --from REPO, restore the backup to a temporary file in this directory.",
 )
 @adopt_log_option
 @click.option(

@@ -42,9 +42,9 @@ from backstay.text.values import size_text
 
 _FOREVER = timedelta(days=366_000)
 _REMOVAL_REASONS = {
-    Reason.DELETED: "deleted by an operator, and a newer valid backup exists",
+    Reason.DELETED: "an operator requested its deletion, and a newer valid backup exists",
     Reason.EXPIRED: "older than --keep, and a newer valid backup exists",
-    Reason.EXPIRED_BAD: "invalid and older than --keep, and a newer valid backup exists",
+    Reason.EXPIRED_BAD: "it is invalid and older than the --keep period, and a newer valid backup exists",
 }
 
 
@@ -263,7 +263,10 @@ def _strangers(cleanup: Cleanup) -> list[str]:
         name for name, why in cleanup.decision.why.items() if why in (Reason.ANOTHER_CLUSTER, Reason.CLUSTER_UNKNOWN)
     ]
     return (
-        [f"    old backups kept because they may belong to another cluster: {len(names)}, for example {names[0]}"]
+        [
+            f"    old backups were kept because they may belong to another cluster ({len(names)} in total, including "
+            f"{names[0]})"
+        ]
         if names
         else []
     )

@@ -153,9 +153,12 @@ def _lost(salvage: Salvage) -> str:
 
 def _name(missing: Missing) -> str:
     if missing.found:
-        return f"possibly incomplete: {missing.found} records were recovered from other database pages, but others may be missing"
+        return (
+            f"possibly incomplete: {missing.found} records were recovered from other database pages, but more records "
+            "may be missing"
+        )
     if not missing.key:
-        return "a key is missing or out of date, but its name could not be determined"
+        return "a key is missing or out of date, but backstay could not determine which key"
     return f"{key_text(missing.key)}" + (" (an older version; the latest was found)" if missing.superseded else "")
 
 

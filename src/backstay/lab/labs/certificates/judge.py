@@ -54,7 +54,10 @@ def why_invalid(scene: Scene) -> str:
             old.append(kind.place)
     if len(old) == 1:
         side = "the API server's" if "apiserver" in old[0] else "etcd's"
-        return f"only one of the two was renewed: {old[0]}.crt has also expired; check {side} side"
+        return (
+            f"only one of the two expired certificates was renewed, and {old[0]}.crt is still expired; check {side} "
+            "certificate"
+        )
     return f"{' and '.join(old)} have expired" if old else ""
 
 

@@ -49,10 +49,16 @@ def is_back(scene: Scene) -> str:
     names = [f"{change.identity.group_resource} {change.identity.name}" for change in found]
     back = OBJECTS - len(found)
     if all(change.identity.resource == "secrets" for change in found):
-        return f"{back} of {OBJECTS}: {names[0]} is missing. Exports omit Secrets unless you add --show-secrets"
+        return (
+            f"{back} of {OBJECTS} objects match the backup, but {names[0]} is missing. Exports omit Secrets unless "
+            "you add --show-secrets"
+        )
     if back <= 0:
         return "the production namespace does not exist yet; Monday's backup contains all of its objects"
-    return f"{back} of {OBJECTS} objects match the backup; still missing or different: {', '.join(names[:3])}"
+    return (
+        f"{back} of {OBJECTS} objects match the backup; the objects that are still missing or different include "
+        f"{', '.join(names[:3])}"
+    )
 
 
 def _is_missing_or_edited(change: ObjectChange) -> bool:

@@ -21,7 +21,10 @@ def answer(scene: Scene, word: str) -> str:
     if "06" in word.rpartition("-")[2][:2]:
         return "That file passes verification but contains 0 keys: it is a valid snapshot taken after etcd was wiped."
     if "18" in word.rpartition("-")[2][:2] or "tape" in word:
-        return "The tape backup is not compromised, but there is a newer file that also contains the cluster's data."
+        return (
+            "The tape backup is not compromised, but it is not the best choice: a newer backup file also contains "
+            "the cluster's data."
+        )
     return (
         "That is not the correct file. Check how many keys each file contains:  for f in tape/*.db backups/*.db; do "
         "etcdutl snapshot status $f; done"
@@ -72,7 +75,7 @@ def door_was_closed(scene: Scene) -> str:
     if seconds:
         return (
             f"the API server accepted requests for {seconds} s while the intruder had access. Restore again, and "
-            "start the API server last"
+            "remove the intruder's access before you start the API server"
         )
     return ""
 
@@ -83,7 +86,10 @@ def evidence_kept(scene: Scene) -> str:
     for name, digest in known.items():
         path = scene.path(name)
         if not file_status.is_file(path) or hashlib.sha256(path.read_bytes()).hexdigest() != digest:
-            return f"{name} is evidence and has been modified or deleted. Run `lab reset` to recreate it"
+            return (
+                f"{name} has been modified or deleted, but it must be preserved as evidence of the attack. Run `lab "
+                "reset` to recreate it"
+            )
     for path in (
         file for file in file_status.glob(scene.host, "**/*.db") if str(file.relative_to(scene.host)) not in known
     ):
@@ -100,6 +106,6 @@ FACTS = (
         lambda scene: "" if scene.api_server_status() == 200 else "it is not running yet",
         is_kept=True,
     ),
-    Fact("no client could connect until the intruder's access was removed", door_was_closed, is_kept=True),
+    Fact("clients were unable to connect while the intruder still had access", door_was_closed, is_kept=True),
     Fact("all files are unchanged", evidence_kept, is_kept=True, still_safe="the evidence is unchanged"),
 )

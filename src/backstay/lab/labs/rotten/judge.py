@@ -62,7 +62,8 @@ def files_kept(scene: Scene) -> str:
     """All four files are unchanged."""
     changed = [name for name in FILES if digest(scene, name) != scene.truth["files"][name]]
     return (
-        f"{changed[0]} has been modified, but the insurance company needs the original. Run `lab reset` to recreate it"
+        f"{changed[0]} has been modified, but in this lab you must keep the original file for the insurance company. "
+        "Run `lab reset` to recreate it"
         if changed
         else ""
     )

@@ -23,8 +23,8 @@ def answer(scene: Scene, word: str) -> str:
         return ""
     if word == base64.b64encode(PASSWORDS[0]).decode():
         return (
-            "That is the base64 encoding shown in YAML. etcd stores the password in plain text:  ctl get "
-            "/registry/secrets/default/db-password"
+            "That is the base64-encoded value shown in the YAML. To see the plain-text password that etcd stores, "
+            "run:  ctl get /registry/secrets/default/db-password"
         )
     return "Look at the value in etcd:  ctl get /registry/secrets/default/db-password"
 
@@ -81,7 +81,10 @@ def why_past_remains(scene: Scene) -> str:
             except BackstayError:
                 continue  # compacted
             if found is not None and not found.value.startswith(ENCRYPTED_MAGIC):
-                return f"{key} is still readable at revision {revision}; compact the history"
+                return (
+                    f"the unencrypted value of {key} is still readable at revision {revision}; compact the history to "
+                    "remove it"
+                )
     return ""
 
 
