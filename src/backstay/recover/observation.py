@@ -121,7 +121,7 @@ def with_data(
         other, served = _read_serving(other, etcd, clock)
         is_restored = 0 < other.log.last.index < other.revision  # a person has chosen this data
         if served and not is_restored and not all(may_continue(served, backup) for backup in saved):
-            other = replace(other, open_break="its revision history has diverged from this host's last backup")
+            other = replace(other, open_break="its revision history does not continue from this host's last backup")
         hashed = hash_at(own_hash.revision, other, etcd, clock) if own_hash is not None else None
         found[other.host] = replace(other, hash=hashed), served
     return ClusterState(

@@ -267,8 +267,8 @@ def _accept_loss(call: RepositoryCall, cluster: str, at: datetime | None, reason
             "changed": not call.dry_run,
         },
         lambda: wrapped_lines(
-            f"{word}: {sentence}.\nThe last backup before this data loss is no longer kept because of the loss, so it "
-            f"can expire in {' and '.join(done)}."
+            f"{word}: {sentence}.\nThis data loss no longer prevents the last backup before the loss from "
+            f"expiring in {' and '.join(done)}."
         ),
     )
     for name, failure in failures.items():

@@ -132,7 +132,7 @@ def _conflicts(plan: Plan) -> Iterator[str]:
     if later := [step for step in updatable if step.is_later_work]:
         yield from (
             "",
-            "CHANGED SINCE  these objects are left as they are, because their changes are unrelated to the incident",
+            "CHANGED SINCE  these objects are left as they are, because their changes are not part of the incident",
         )
         yield from _differing(later)
     fixed = [step for step in plan.steps if step.fixed_fields and not (step.prospect and step.reference in in_the_way)]
@@ -150,8 +150,8 @@ def _other_differences(plan: Plan) -> Iterator[str]:
     if doubted := [_title(step) for step in plan.steps if step.is_in_doubt]:
         yield from (
             "",
-            f"EARLIER  {_named(doubted)}: not reverted, because the restore point already includes their last change, "
-            "which may be part of the incident",
+            f"EARLIER  {_named(doubted)}: not reverted, because they were modified or added just before this restore "
+            "point, possibly as part of the incident",
         )
 
 
