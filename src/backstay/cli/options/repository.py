@@ -151,7 +151,7 @@ class RepositoryCall(Call):
             and public.isdisjoint(recipient.public for recipient in repository.trust.recipients)
         ):
             self.reporting.warn(
-                f"wrong private key: none of the keys in {', '.join(given)} belong to a recipient of this repository"
+                f"wrong key: none of the private keys in {', '.join(given)} belong to a recipient of this repository"
             )
 
     def state(self, repository: Repository) -> WriterState:
