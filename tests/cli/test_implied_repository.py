@@ -269,6 +269,6 @@ def test_a_result_names_the_copy_that_was_chosen_and_verify_names_the_others(hos
     assert host.json("verify", host.far)["not_read"] == ["near"]
     assert host.json("verify", "far")["not_read"] == []
     assert host.run("restore", "--to", "a.db") == 0
-    assert "UTC from near to a.db" in host.out
+    assert "UTC in near to a.db" in host.out
     host.run("drill", host.far)
     assert "UTC in far" in host.out

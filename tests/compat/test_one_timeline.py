@@ -89,7 +89,7 @@ def test_the_name_of_a_repository_narrows_the_question_and_a_copy_that_is_away_i
     with story.without("near"):
         work_and_delete(story, "")
         said = story.hosts.type("restore", "--to", "a.db")
-    assert said.status == 3 and "near may have a newer restore point" in said.err and "from far" in said.out
+    assert said.status == 3 and "near may have a newer restore point" in said.err and "in far to a.db" in said.out
     assert story.json("restore", "near", "--to", "b.db")["revision"] < story.json("restore", "--to", "c.db")["revision"]
     assert story.json("kube", "restore", "near", "-n", "shop", "--dry-run")["gap"]
 

@@ -65,18 +65,18 @@ def bootstrap() -> str:
         needs_secrets=False,
     )
     notices = (
-        Routine("cp2: the TTL of 3 leases runs again as soon as etcd starts"),
-        "cp3: this host has a pause image, but it is unknown whether the container runtime needs another version",
+        Routine("cp2: the TTL of 3 leases starts counting down again as soon as etcd starts"),
+        "cp3: a pause image is present, but it may not be the version that the container runtime requires",
     )
-    hosts = _hosts(*(("data is damaged", action) for action in (Action.JOIN, Action.BOOTSTRAP, Action.JOIN)))
-    situation = "no member of the cluster serves"
+    hosts = _hosts(*(("data is corrupt", action) for action in (Action.JOIN, Action.BOOTSTRAP, Action.JOIN)))
+    situation = "no etcd member is serving requests"
     return _question(ClusterPlan(id=_ID, hosts=hosts, source=source, situation=situation, **notice_fields(notices)))
 
 
 def join() -> str:
     """One of three databases is damaged."""
-    hosts = _hosts(("serves", Action.KEEP), ("data is damaged", Action.JOIN), ("serves", Action.KEEP))
-    return _question(ClusterPlan(id=_ID, hosts=hosts, situation="the cluster serves without cp2"))
+    hosts = _hosts(("serves", Action.KEEP), ("data is corrupt", Action.JOIN), ("serves", Action.KEEP))
+    return _question(ClusterPlan(id=_ID, hosts=hosts, situation="the cluster is running without cp2"))
 
 
 def _hosts(*rows: tuple[str, Action]) -> tuple[PlannedHost, ...]:

@@ -62,17 +62,20 @@ def test_in_a_terminal_the_link_leads_to_the_deleted_namespace(tmp_path: Path, e
                 if 'http-equiv="refresh"' not in page:
                     break
             assert "Namespace production was deleted" in page
-            assert "It happened between" not in page, "etcd's history has the exact time"
+            assert "This occurred between" not in page, "etcd's history has the exact time"
             assert "INCOMPLETE" not in seen
             is_embedded = shutil.which("etcd", path=os.defpath) is None
             assert ("Drill passed: backstay's embedded server" in seen) == is_embedded
             overview = text_of(browser.open(link.partition("/changes")[0]).read().decode())
-            assert "extra backup" not in overview and overview.count("The newest backup") <= 1
+            assert "extra backup" not in overview and overview.count("The latest backup") <= 1
             assert "--page" not in page, "the commands on the page have no such option"
-            (directory,) = re.findall(r"go to\s+(\S+)", seen)
+            (directory,) = re.findall(r"change\s+to\s+(\S+)", seen)
             text = text_of(page)
             (restored,) = re.findall(r"(\d+) objects restored", seen)
-            assert f"namespace production ({restored} objects)" in seen and f"{restored} objects: the" in text
+            assert (
+                f"namespace production ({restored} objects)" in seen
+                and f"{restored} objects in dependency order:" in text
+            )
             back = html.unescape(re.sub(r"<[^>]*>", "", page.partition('class="command">')[2].partition("</code>")[0]))
             for line in (*TO_TRY, back):
                 subprocess.run(
@@ -115,4 +118,4 @@ def test_a_change_just_before_the_compaction_leaves_no_gap_in_the_archive() -> N
             if chapter.is_after_compaction:
                 cluster.run("kubectl create secret generic late -n default --from-literal=key=1")
             outputs = [cluster.run(line) for line in cluster.play(chapter)]
-    assert "Changes are saved up to" in outputs[-1].splitlines()[0], outputs[-1]
+    assert "Changes were last archived" in outputs[-1].splitlines()[0], outputs[-1]

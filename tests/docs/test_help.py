@@ -65,7 +65,7 @@ def test_the_help_fits_50_lines_and_says_how_to_see_the_rest(
     assert run([*entry.path.split(), "--help"], {}) == 0
     short = capsys.readouterr().out
     assert sum(max(1, math.ceil(len(line) / 80)) for line in short.splitlines()) <= 50
-    assert re.findall(r"^(\w[\w ]*):$", short, re.MULTILINE)[:2] in (["Examples"], ["Examples", "Usual options"])
+    assert re.findall(r"^(\w[\w ]*):$", short, re.MULTILINE)[:2] in (["Examples"], ["Examples", "Common options"])
     assert examples_of(command)[0] in short
     assert run(short.splitlines()[-1].partition(": backstay ")[2].split(), {}) == 0
     whole = capsys.readouterr().out

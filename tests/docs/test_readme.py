@@ -149,7 +149,7 @@ def test_on_day_30_only_an_older_backup_asks_for_the_key(
             host.type("restore", "--at", "yesterday") == errors.KeyUnavailable.kind.exit_status
             and "operator.key" in host.said
         )
-        assert re.search(r"Error: the backup of \d+ \w+ .* needs a secret key", host.said)
+        assert re.search(r"Error: the backup from \d+ \w+ .* requires a private\s+key", host.said)
         assert host.type("restore", "--at", "yesterday", "--identity", str(safe / "operator.key")) == 0, host.said
 
         etcd.stop()

@@ -11,6 +11,7 @@ import json
 import os
 import re
 import shlex
+import socket
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import chdir, contextmanager, redirect_stdout
@@ -145,8 +146,8 @@ class Host:
 
 def _stable(text: str) -> str:
     text = _RANDOM.sub(lambda found: _DIGITS[: len(found[0])], text)
-    text = re.sub(r"(?<=HASH )\w+", _DIGITS[:8], text)
-    text = re.sub(r"near takes [^;]+", "near takes #, far #", text)  # their units may differ too
+    text = re.sub(r"(?<=HASH )(?!and\b)\w+", _DIGITS[:8], text)
+    text = re.sub(r"near uses [^;]+", "near uses #, far #", text)  # their units may differ too
     return _SIZE.sub(lambda found: re.sub(r"\d", "#", found[0]), text)
 
 
@@ -166,6 +167,7 @@ def control_plane(root: Path) -> Iterator[Host]:
         patch.setenv(SANDBOX_VARIABLE, str(root))
         patch.setattr(systemd, "running_systemd", lambda: UnitRunner(root / "etc/systemd/system"))
         patch.setattr(native, "slowness_note", str)  # the screens are the same without cargo
+        patch.setattr(socket, "gethostname", lambda: "cp1")
         patch.setattr(sys, "argv", ["backstay/__main__.py"])
         patch.setenv("PATH", str(peers.newest().etcd.parent))
         patch.setenv("HOME", str(root))
@@ -292,12 +294,14 @@ def demo(directory: Path) -> Iterator[tuple[str, str]]:
     environment = {"HOME": str(directory), "TMPDIR": str(directory), "NO_COLOR": "1", "USER": "op"}
     status, said = on_a_terminal("demo", "--no-console", "--quiet", environment=environment)
     assert status == 0, said
-    said = re.sub(r"(?<=kept until )[^.]+|(?<=saved up to ).+(?= ago)|(?<=objects\), ).+ UTC", "#", said)
-    said = re.sub(r"(?s)(?<=INCOMPLETE: the backup ).+?no\s+etcd\s+was\s+started", "# but no etcd was started", said)
+    said = re.sub(r"(?<=restored until )[^.]+|(?<=last archived ).+(?= ago)|(?<=objects\), ).+ UTC", "#", said)
+    said = re.sub(
+        r"(?s)(?<=loaded the backup from).+?returned\s+all\s+data\s+\(.+?\)", " #\n  and returned all data (#)", said
+    )
     yield "demo", "$ backstay demo --no-console\n" + _SECONDS.sub("#", _CLOCK.sub("#", _stable(said)))
     (directory / "backup.db").write_bytes(read_snapshot("before"))
     words = ("console", "backup.db", "--no-browser", "--port", "0", "--quiet")
-    _, said = on_a_terminal(*words, environment=environment, directory=directory, until="stops the console.\r\n")
+    _, said = on_a_terminal(*words, environment=environment, directory=directory, until="Ctrl-C to stop it.\r\n")
     said = re.sub(
         r"(?<=:)\d{5}|\d{5}(?=:)", "#####", re.sub(r"(?<=token=)\S+", "TOKEN", re.sub(r"(?<=op@)\S+", "cp1", said))
     )

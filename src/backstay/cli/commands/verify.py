@@ -153,8 +153,7 @@ def verify_backups(
     REPO can also be a snapshot file or a directory of snapshots. In that case every file is verified; the exit status is 4 if a
     file is corrupt, and 3 if a file is incomplete, unreadable or from a different cluster.
 
-    For a data directory, the command runs the same checks as `backstay snapshot verify`. For a quick check without a key, use
-    `backstay check`.
+    A data directory gets the same checks as with `backstay snapshot verify`. For a quick check without a key, use `backstay check`.
     """
     wanted = Level.REBUILT if level == DRILLED else Level[level.upper()]
     if _is_local_source(call.location):

@@ -92,8 +92,8 @@ def _with_steps_by_hand(row: HostDiagnosis, volumes: Volumes, ready: str) -> Hos
         row,
         decision=advice(
             "save a snapshot, and do not restart any other pod. To replace this member, set updateStrategy to "
-            "OnDelete and set --initial-cluster-state=existing. Then run etcdctl member remove and etcdctl member "
-            "add in {}. Finally, delete only pod {}",
+            "OnDelete and set --initial-cluster-state=existing. Then use etcdctl in {} to remove the member and "
+            "add it again. Finally, delete only pod {}",
             ready,
             row.host,
         ),

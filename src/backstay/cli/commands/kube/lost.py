@@ -105,8 +105,7 @@ def lost(
     The exit status is 3 if objects were deleted, changed or recreated with different content, but not if objects were only
     created. It is 2 if neither source contains any objects that match the specified types and namespace.
 
-    To restore objects, use `backstay kube restore`. To see all differences, including those in objects created by
-    controllers, use `backstay kube diff`.
+    To restore objects, use `backstay kube restore`. To also compare objects that controllers create, use `backstay kube diff`.
     """
     keep_small_blocks()
     if first is None:

@@ -145,8 +145,9 @@ def command(
     --plan does not write any files. It shows the estimated restore time, the objects in the backup, each PersistentVolume with its
     disk ID, and what an etcd backup cannot restore.
 
-    This command never modifies a running etcd. To replace a cluster's data, use `backstay recover`; to restore deleted
-    objects, use `backstay kube restore`.
+    This command never modifies a running etcd.
+
+    To replace a cluster's data, use `backstay recover`. To restore deleted objects, use `backstay kube restore`.
     """
     if not target and not only_plan and companions is None:
         raise errors.Usage(

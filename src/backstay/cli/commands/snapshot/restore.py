@@ -136,8 +136,7 @@ def command(
     verified. Existing files are never overwritten. The result works with every etcd version from 3.4 to 3.7. Restore all members
     from the same source; only their names, peer URLs and directories may differ.
 
-    To restore a backup from a repository, use `backstay restore`. To recover a control plane from a backup, use `backstay
-    recover`.
+    To restore a backup from a repository, use `backstay restore`. To recover a control plane, use `backstay recover`.
     """
     if mark_compacted != bool(bump_revision):
         raise errors.Usage(
