@@ -87,8 +87,8 @@ KEYS_GONE = FindingKind(
     "keys-gone",
     Severity.WARNING,
     "The number of user keys has dropped by more than `max_key_loss` allows. Because the deletion may have been "
-    "accidental, backstay places the preceding backup on hold until you remove the hold. `backstay status` reports "
-    "the same problem as `history-break`.",
+    "accidental, backstay places the preceding backup on hold until you decide whether to restore the keys. "
+    "`backstay status` reports the same problem as `history-break`.",
     "list the missing objects with `sudo backstay kube lost`; if the deletion was intentional, run `backstay hold "
     "remove --reason TEXT`",
 )
@@ -146,7 +146,7 @@ MANIFEST_MISSING = FindingKind(
     "moved out of the kubelet's manifest directory to stop etcd, or was edited incorrectly.",
     "move the manifest back or fix it. If the manifest has been deleted but the etcd data still exists, regenerate "
     "the manifest with `sudo kubeadm init phase etcd local`. If you created the cluster from a configuration file, "
-    "add --config FILE, because kubeadm otherwise assumes that the data is in /var/lib/etcd",
+    "add --config FILE. Without --config, the data must be in /var/lib/etcd",
 )
 KUBELET_FAILS = FindingKind(
     "kubelet-fails",

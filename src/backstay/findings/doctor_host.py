@@ -82,8 +82,8 @@ RECOVERY_OPEN = FindingKind(
     Severity.ERROR,
     "A recovery was started on this host with `backstay recover` but has not finished. It may have moved manifests or data.",
     "to finish an interrupted recovery, run `sudo backstay recover --resume`. To undo it, or to finish an "
-    "interrupted rollback, run `sudo backstay recover --rollback`. If you stopped this host's control plane with "
-    "--stand-by, continue the recovery on the other hosts",
+    "interrupted rollback, run `sudo backstay recover --rollback`. If this host is only waiting after --stand-by, "
+    "continue the recovery on the other hosts",
 )
 PKI_NOT_RESTORED = FindingKind(
     "pki-not-restored",

@@ -109,8 +109,8 @@ NOT_LOCKED = FindingKind(
 DELETION_REFUSED = FindingKind(
     "deletion-refused",
     Severity.WARNING,
-    "The storage refused to delete the files of expired backups, even though they are not locked. The repository "
-    "will keep growing.",
+    "The storage refused to delete the files of expired backups, even though backstay is not aware of any lock on "
+    "them. The repository will keep growing.",
     "grant this host permission to delete objects (s3:DeleteObject on S3), or remove `maintain = true` from "
     "backstay.toml and use a separate maintenance host",
     Route(Alert.RETENTION),

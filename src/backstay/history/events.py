@@ -119,7 +119,7 @@ class Event:
         held = f"The backup from {saved} contains the data and is on hold in {_listed(self.places)}."
         if (last := self.backup.last_state) is None:
             return held
-        when = "" if last.time is None else f"at {_time_text(last.time, now)} UTC"
+        when = "" if last.time is None else f" at {_time_text(last.time, now)} UTC"
         return f"{held} Changes up to the deletion{when} are also saved."
 
     def steps(self, *, with_names: bool = True) -> list[tuple[str, Command]]:

@@ -63,8 +63,8 @@ def forgetful_findings(place: str, backups: Sequence[StoredBackup]) -> tuple[Fin
     if (count := forgotten_in_a_row(backups)) <= _MOST_FIRST_BACKUPS:
         return ()
     evidence = (
-        f"data loss may go undetected: in the last {count} runs, this host had no record of a previous backup to "
-        "compare against"
+        f"data loss may go undetected: in the last {count} runs, the backup host had no record of a previous backup "
+        "to compare against"
     )
     remedy = (
         "preserve the state directory between runs by putting it on a persistent volume and setting "
