@@ -77,7 +77,7 @@ def test_the_saved_name_and_ca_pass(tmp_path: Path) -> None:
 )
 def test_a_certificate_that_old_clients_reject_is_a_problem(tmp_path: Path, authority: trustme.CA, name: str) -> None:
     with api_server(authority, name) as server:
-        assert "cannot connect to the API server as localhost" in check(tmp_path, server).problem
+        assert "the API server at the name localhost" in check(tmp_path, server).problem
 
 
 def test_a_server_that_rejects_the_client_certificate_is_a_problem(tmp_path: Path) -> None:

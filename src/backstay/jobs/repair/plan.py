@@ -112,8 +112,8 @@ def _open_with_replacements(
     except (errors.ObjectMissing, *BROKEN) as problem:
         problem.next_step = (
             "run the command on a backup host, or specify a copy of the repository with --copy LOCATION. If neither "
-            "has the file, restore the data that you need by passing the recovery kit to --identity. Then create a "
-            "new repository"
+            "has the file, restore the data that you need by passing the recovery kit to --identity, and then create "
+            "a new repository"
         )
         raise
     return open_repository(view, (*identities, *asked_identities(access, repository)), services=services)

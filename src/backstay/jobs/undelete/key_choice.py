@@ -262,7 +262,7 @@ class KeyChoice:
         if gaps := [search.found_in[one.item.key].until for one in used if one.is_in_gap and not one.item.lease]:
             caller.reporter.warn(
                 f"the saved revision history does not record the deletion of {counted(len(gaps), 'key')}, so changes "
-                f"made after {moment_text(min(gaps), now)} UTC may be missing"
+                f"made to the affected keys after {moment_text(min(gaps), now)} UTC may be missing"
             )
         if (saved := self._saved) is None:
             return

@@ -20,7 +20,8 @@ class Remark(Enum):
     )
     NEW_VOLUME = (
         "these PVCs were exported without their volume binding, because the volume is not exported or has a "
-        "different storage class. Each PVC will get a new, empty volume unless the target cluster has a matching one"
+        "different storage class. Each PVC will get a new, empty volume unless the target cluster has a matching "
+        "unbound volume"
     )
     WAITS = "these PersistentVolumes still refer to a deleted PVC, so the new PVC will remain pending"
     EFFECTS = (

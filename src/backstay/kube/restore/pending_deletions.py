@@ -72,7 +72,7 @@ def _retain_each(api: ApiServer, names: Iterable[str]) -> Iterator[str]:
     for name in names:
         try:
             if not retain_volume(api, name):
-                yield f"{name}: the volume was marked for deletion after the restore was planned"
+                yield f"{name}: the deletion of its disk was requested after the restore was planned"
         except (WriteFailure, TypeUnavailable) as failure:
             yield f"{name}: {failure}"
 

@@ -228,8 +228,8 @@ class Restore:
                 step.is_in_doubt = True
                 change = earlier[step.reference].value
                 step.why = (
-                    f"the object was {change} just before the selected restore point; to restore the previous "
-                    f"version, use {fragment('--at {}', before)}"
+                    f"the object was {change} just before the selected restore point; to restore the state before "
+                    f"that change, use {fragment('--at {}', before)}"
                 )
         return plan
 

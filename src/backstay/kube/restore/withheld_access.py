@@ -44,7 +44,8 @@ class WithheldAccess:
             living = self._living.referred(reference)
             if is_gone(living) or drift(obj.identity, obj.json or {}, living or {}, self._context):
                 self._reasons[obj.identity] = (
-                    "this object was not selected; objects of this kind are restored only if you specify them by name"
+                    "this object was not selected; outside the selection, objects of this kind are restored only if "
+                    "you specify them by name"
                 )
                 return True
         return False

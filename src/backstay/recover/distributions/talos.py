@@ -29,7 +29,7 @@ def _steps(reset: Reset, file: Path) -> Iterator[Step]:
     for command, what in (
         (
             suggest(READ_ONLY, "talosctl -n {} service etcd", everybody),
-            "confirm that the cluster has lost quorum, and check whether any host is just powered off",
+            "confirm that the cluster has lost quorum and that no host is just powered off",
         ),
         (
             suggest(READ_ONLY, "talosctl -n {} get machinetype", everybody),

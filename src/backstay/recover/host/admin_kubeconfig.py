@@ -52,7 +52,7 @@ class KubectlResult(NamedTuple):
     @property
     def problem(self) -> str:
         """The failure as a sentence; empty if there is none."""
-        return f"cannot connect to {self.address}, the address in {ADMIN_CONF}: {self.why}" if self.why else ""
+        return f"{self.address}, the address in {ADMIN_CONF}, is not working: {self.why}" if self.why else ""
 
 
 def try_kubectl(

@@ -61,7 +61,9 @@ def check_client_access(
         _require(client, _DISCOVERY)
         revision = _revision(client)
     except BackstayError as failure:
-        problem = f"cannot connect to the API server as {name} using the saved CA: {failure.why or failure.what}"
+        problem = (
+            f"a request to the API server at the name {name}, using the saved CA, failed: {failure.why or failure.what}"
+        )
         return ClientAccess(problem=problem)
     why = ""
     for _ in poll(clock, timeout=patience, interval=1.0):
