@@ -57,8 +57,8 @@ def command(call: RepositoryCall, *, names: tuple[str, ...], root_key: tuple[Pat
     authority to add recipients or hosts.
 
     To replace only some keys, specify them by the names shown in `recipient list`; `recovery` is the recovery kit. To replace the
-    `passphrase` key, add --passphrase, which prompts for the new one. The old keys remain valid until the new keys have
-    successfully decrypted the backups. Backup data is not rewritten.
+    `passphrase` key, specify its name and add --passphrase, which prompts for the new one. The old keys remain valid until the
+    new keys have successfully decrypted the backups. Backup data is not rewritten.
 
     Upgrade all hosts first, because backstay 0.9.0 and earlier reject a repository whose recovery kit has been
     replaced. The exit status is 3 if an old key can still decrypt some data. If the command is interrupted, run it

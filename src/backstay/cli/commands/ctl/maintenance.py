@@ -179,7 +179,7 @@ _FORMS = (EtcdFormat.SIMPLE, EtcdFormat.JSON, EtcdFormat.PROTOBUF, EtcdFormat.YA
 @ctl_command(examples="backstay ctl alarm list")
 @arguments("")
 def list_alarms(*, ctl: Ctl, words: tuple[str, ...]) -> None:
-    """List all active alarms and the members that raised them."""
+    """List all active alarms and the members that they affect."""
     if words:
         bad_arguments("alarm list command accepts no arguments")
     with ctl.client() as client:

@@ -55,9 +55,9 @@ def plan(call: RepositoryCall, *, retention: RetentionOptions, now: str) -> int:
     backup. Backups with a hold, the most recent backups and the most thoroughly verified backup are always kept.
 
     Each backup also includes etcd's revision history. This history is removed from backups that are older than the
-    --all-within period and do not have a hold. You can still restore every key from those backups. If REPO has a change
-    archive, parts of it may also be deleted; with --identity, the plan lists the affected periods. The exit status is 9
-    if a safety check rejects the plan.
+    --all-within period, unless they are protected, for example by a hold. You can still restore every key from those
+    backups. If REPO has a change archive, parts of it may also be deleted; with --identity, the plan lists the affected
+    periods. The exit status is 9 if a safety check rejects the plan.
     """
     time = given_time(now, "--now") if now else call.now()
     with call.opened() as opened:

@@ -265,7 +265,7 @@ def agent_text(report: AgentReport, restored: RestoredPoint | None = None, *, ev
         lines += [f"    {found}" for found in (*_own_warnings(outcome), *_unmounted_files(outcome))]
         if outcome.check_failure is not None:
             lines.append(
-                "    the new backup could not be verified, so no old backups were marked for deletion: "
+                "    the backup was saved, but verification or the cleanup of old backups failed: "
                 f"{outcome.check_failure}"
             )
     lines += _event_lines(report.outcomes, report.started)

@@ -145,8 +145,8 @@ def command(
     """Run an etcd v3-compatible server in a single process.
 
     The server accepts most of etcd's flags and ETCD_* environment variables, as well as an etcd --config-file. The data directory
-    uses etcd's on-disk format, so etcd 3.4 to 3.7 can open it. The server can also open the data directory of an existing
-    single-member etcd cluster. The server reports its version to clients as etcd 3.7.3.
+    uses etcd's on-disk format, so etcd 3.4 to 3.7 can open a directory that this command created. The server can also open the
+    data directory of an existing single-member etcd cluster. The server reports its version to clients as etcd 3.7.3.
 
     With --from, the server is read-only. A backup in a repository is first restored to a temporary file and verified; the file is
     removed when the server exits. Unless you specify --listen-client-urls, the server listens on a Unix socket that only you can
