@@ -103,7 +103,7 @@ TABLE: tuple[CommandRow, ...] = (
         ("show", "Show the details of a backup", "show:show"),
         ("restore", "Restore a backup to a file or a data directory", "restore.command"),
         ("tag", "Add a tag to a backup", "tag:add_tag"),
-        ("delete", "Delete a backup (can be undone for one day)", "delete.command"),
+        ("delete", "Delete all copies of a backup (can be undone for one day)", "delete.command"),
         ("estimate", "Estimate backup storage size and cost", "estimate"),
         ("import", "Import existing backup files into a repository", "import_files"),
         ("copy", "Copy or move a repository to another location", "copy"),

@@ -116,7 +116,8 @@ RTO_MEASURED = Metric(
 POINTS = Metric("backstay_points", "Number of backups in the repository.", _COPY)
 DISPUTED = Metric(
     "backstay_points_disputed",
-    "Number of backups in the repository that were marked for deletion in violation of the retention policy.",
+    "Number of backups in the repository that were marked for deletion or recorded as deleted in violation of the "
+    "retention policy.",
     _COPY,
 )
 MAINTAINED = Metric(

@@ -176,7 +176,7 @@ def event_text(event: Event, report: Report) -> str:
         case EventKind.SLOW_DRILL:
             return f"{counted(event.count, 'drill')}{where} exceeded the RTO, taking up to {took}"
         case EventKind.BREAK if _is_suspicion(event):
-            return "many keys were deleted at once, so the preceding backup was put on hold and will not expire"
+            return "many keys were deleted at once, so the preceding backup was put on hold to prevent it from expiring"
         case EventKind.BREAK:
             return f"{', '.join(event.results)}; the preceding backup was put on hold to prevent it from expiring"
         case EventKind.RECOVERY if event.results[0] in _RECOVERIES:

@@ -206,7 +206,7 @@ def _of_missing(place: Place) -> Finding:
         f"this file is referenced by {place.named_by} but does not exist{loss}",
         remedy="restore the file, or run the backup on a host where the file exists. If backstay runs in a pod, add "
         "the path to `companions` in backstay.toml so that the file is mounted. If a restore does not need the file, "
-        "add the path to `given_up` to exclude it",
+        "add the path to `given_up` to suppress this warning",
     )
 
 
@@ -216,7 +216,7 @@ def _of_truncated(file: CompanionFile) -> Finding:
         "the file is empty or truncated, so the backup does not contain a usable copy",
         remedy="do not restart the control plane, because it may still have the file's content in memory. Restore "
         "the file from another host or an earlier backup. If a restore does not need the file, add the path to "
-        "`given_up` in backstay.toml to exclude it",
+        "`given_up` in backstay.toml to suppress this warning",
     )
 
 
@@ -224,8 +224,8 @@ def _of_too_large(place: Place) -> Finding:
     return COMPANION_LEFT_OUT.at(
         place.pattern,
         f"this directory is mounted by {place.named_by} but is too large to be included automatically",
-        remedy="in backstay.toml, add the files that are needed for a restore to `companions`, or exclude the "
-        "directory by adding it to `given_up`",
+        remedy="in backstay.toml, add the files that are needed for a restore to `companions`, or add the directory "
+        "to `given_up` to suppress this warning",
     )
 
 

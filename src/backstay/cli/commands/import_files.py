@@ -66,7 +66,7 @@ _MOST_NAMED = 5
 @click.option(
     "--date-order",
     type=click.Choice([order.value for order in DateOrder]),
-    help="Whether the day or the month comes first in file names that contain an ambiguous date, such as 03-04-24.",
+    help="Whether the day, the month or the year comes first in file names that contain an ambiguous date, such as 03-04-24.",
 )
 @click.option(
     "--scratch",

@@ -611,7 +611,7 @@ def _omissions(plan: Plan) -> Iterator[str]:
     if unseen := [_title(step) for step in plan.steps if step.is_unseen and not step.problem]:
         yield from (
             "",
-            f"UNKNOWN  {_named(unseen)}: skipped because backstay cannot check whether they exist in the cluster",
+            f"UNKNOWN  {_named(unseen)}: not restored, and backstay cannot check whether they exist in the cluster",
         )
     if plan.lacks:
         yield from ("", "LACKING")
