@@ -88,8 +88,8 @@ class RollForwardUnproven(BackstayError):
         code="roll-forward-unproven",
         exit_status=ExitStatus.VERIFICATION_FAILED,
         side=Side.STORAGE,
-        meaning="backstay could not verify that the WAL and the backup come from the same cluster history. It did "
-        "not replay the WAL on top of the backup (--roll-forward), because doing so could mix data from two clusters.",
+        meaning="backstay could not verify that the WAL continues from this backup. It did not replay the WAL on top "
+        "of the backup (--roll-forward), because doing so could mix data from two clusters.",
         next_step="try a newer backup, or restore the backup without --roll-forward",
     )
 

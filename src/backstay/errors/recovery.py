@@ -35,10 +35,9 @@ class SourceUnclear(BackstayError):
         side=Side.YOU,
         meaning="You must choose which data to use; backstay does not choose automatically, even with --yes. "
         "Usually, `backstay recover` has found several backups or data directories, none of which contains all the "
-        "data. This happens after etcd was wiped or restored, or after many keys were deleted. You must also choose "
-        "in three other cases. (1) `recover` cannot determine whether to restore the backed-up CA or keep the "
-        "current one. (2) The restore point for `kube restore` is ambiguous. (3) `restore` finds two clusters with "
-        "the same name.",
+        "data. This happens after etcd was wiped or restored, or after many keys were deleted. Other cases include "
+        "the following. (1) `recover` cannot determine whether to restore the backed-up CA or keep the current one. "
+        "(2) The restore point for `kube restore` is ambiguous. (3) `restore` finds two clusters with the same name.",
         next_step="specify the backup or data directory to recover from with `backstay recover --from SOURCE`; to "
         "compare two candidates, run `backstay kube diff A B`",
     )
@@ -246,11 +245,12 @@ class RollbackRefused(BackstayError):
         code="rollback-refused",
         exit_status=ExitStatus.REFUSED,
         side=Side.YOU,
-        meaning="backstay refused to roll back a recovery for one of the following reasons. (1) The recovered "
-        "cluster is also running on another host, and all hosts must be rolled back together. (2) This host was "
-        "recovered and later stopped with `backstay recover --stand-by`, so you must specify whether to undo both "
-        "operations or only the stop. (3) This host's etcd member was permanently removed from its cluster. (4) The "
-        "rollback would discard more than a day of writes, which you must confirm by typing the member name.",
+        meaning="backstay refused to roll back a recovery, usually for one of the following reasons. (1) The "
+        "recovered cluster is also running on another host, and all hosts must be rolled back together. (2) This "
+        "host was recovered and later stopped with `backstay recover --stand-by`, so you must specify whether to "
+        "undo both operations or only the stop. (3) This host's etcd member was permanently removed from its "
+        "cluster. (4) The rollback would discard more than a day of writes, which you must confirm by typing the "
+        "member name.",
         next_step="if the recovered cluster is running on another host (case 1), roll back all hosts together. First "
         "run `sudo backstay recover --stand-by` on every host. This stops the host's etcd and prints a rollback "
         "command that contains `--rollback --before ID`. Once etcd has stopped on all hosts, run the rollback "

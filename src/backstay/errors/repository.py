@@ -304,7 +304,7 @@ class CopyDiverged(BackstayError):
         exit_status=ExitStatus.TAMPERED,
         side=Side.STORAGE,
         meaning="The copy was aborted because the source and target repositories have diverged. Either a file "
-        "differs between them, or the target contains backups that have disappeared from the source for a reason "
+        "differs between them, or the target contains backups that the source never had or has lost for a reason "
         "other than normal expiry. No existing files in the target were modified.",
         next_step="determine which of the two repositories is correct, then copy it to an empty location",
     )

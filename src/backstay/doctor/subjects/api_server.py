@@ -39,8 +39,8 @@ _ETCD_CHECK = "etcd"
 _CERTIFICATE = re.compile("-----BEGIN CERTIFICATE-----.*?-----END CERTIFICATE-----\\s*", re.DOTALL)
 _LATE = re.compile("context deadline exceeded|timed out")
 _REPAIR_THE_WAY = (
-    "fix the load balancer (such as HAProxy or kube-vip) or DNS record for that address. If a certificate is being "
-    "rejected, renew it. Do not restore a backup"
+    "fix whatever serves that address, such as a load balancer (HAProxy, kube-vip) or a DNS record. If a certificate "
+    "is being rejected, renew it. Do not restore a backup"
 )
 _FIND_THE_SERVER = (
     "run doctor again, because the API server can briefly report that it is not ready when etcd stalls. If the "
@@ -66,8 +66,8 @@ def readiness(facts: Facts) -> Iterator[Finding]:
         yield API_SERVER_NOT_READY.at("API server", server.why_kubectl_fails, remedy=task)
     elif server.ready in CLOSED and server.kubectl is None:
         why = (
-            f"the API server rejected doctor's request with HTTP status {server.ready}; requests that used this "
-            "host's kubeconfig files also failed"
+            f"the API server rejected doctor's request with HTTP status {server.ready}, and doctor did not find a "
+            "working kubeconfig on this host"
         )
         remedy = advice("query it with your own credentials: `{}`", suggest(READ_ONLY, "kubectl get --raw /readyz"))
         found = CHECK_NOT_RUN.at("whether the API server is ready", why, remedy=remedy)

@@ -188,8 +188,8 @@ def lost(facts: Facts, proof: Finding) -> Advice:
         return recovery.ask_the_others(facts)._replace(unknown=None)  # the summary names them
     return _look_at_silent_member(facts) or Decision(
         advice(
-            "{}wait a minute in case a leader election is in progress, then check the firewall; the log shows which "
-            "members are not responding",
+            "{}wait a minute in case a leader election is in progress; if that does not help, check the firewall. "
+            "The log shows which members are not responding",
             recovery.doctor_first(facts),
         ),
         service.etcd_log(facts),

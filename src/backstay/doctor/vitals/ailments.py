@@ -233,7 +233,10 @@ def _slow_network(member: Vitals, members: Sequence[Vitals]) -> Ailment | None:
     course = course_of_events(member.events(EventKind.SLOW_REQUEST), member.now, members)
     if member.reads_slowly:
         course = max(course, Course.JUST_NOW)
-    evidence = f"{sum(own)} round trips to or from this member took over 0.2 s; links between the other members were not affected"
+    evidence = (
+        f"{sum(own)} round trips to or from this member took over 0.2 s; links between the other members had few or "
+        "no such delays"
+    )
     return Ailment(cause=Cause.NETWORK, member=member, evidence=evidence, course=course)
 
 
