@@ -61,7 +61,8 @@ def _count_options(function: CommandBody) -> CommandBody:
     periods = ("", "hours", "days", "weeks", "months", "years")
     parameters = [
         Option([f"--{key.replace('_', '-')}"], type=click.IntRange(0), metavar="N", section="Retention",
-               help=f"Keep the latest backup for each of the last N {period} that have backups." if period else "Keep the last N backups.")
+               help=f"Keep the latest backup for each of the last N {period} that have backups."
+               if period else "Keep the last N backups.")
         for key, period in zip(COUNTS, periods, strict=True)
     ]  # fmt: skip
     return attach(function, parameters, Family("counts", _given_counts))
