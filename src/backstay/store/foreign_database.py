@@ -41,8 +41,8 @@ def why_foreign(state: StoreState, log: Log) -> str | None:
             reasons.append(overlap.contradiction)
         elif not overlap.confirmed and overlap.unexplained >= _MANY_WRITES:
             reasons.append(
-                f"the last {overlap.unexplained} writes in the WAL should already have been applied, but the database "
-                "does not contain any of them"
+                f"the database does not contain any of the last {overlap.unexplained} writes that should already have "
+                "been applied to it"
             )
         else:
             return None

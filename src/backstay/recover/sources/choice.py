@@ -290,7 +290,10 @@ def _given_up(
 
 def _named_in_full(given_up: Sequence[Candidate]) -> Iterator[str]:
     if given_up:
-        yield Routine(f"this recovery discards the data in {', '.join(one.name for one in given_up)}")
+        yield Routine(
+            f"this recovery does not restore the data in {', '.join(one.name for one in given_up)}, which may "
+            "expire afterwards"
+        )
 
 
 def _leaves_log_out(chosen: Reading, own: MemberFiles) -> bool:

@@ -144,7 +144,7 @@ class Refusals:
         include = "scale the StatefulSet up" if self.hosts.statefulset else "add its host to --hosts"
         if running := tuple(member for member in missing if member.status is not Status.SILENT):
             return errors.MembersRunning(
-                f"member {names_of(running)} is running on a host that this command cannot reach", next_step=include
+                f"member {names_of(running)} is running on a host that this command does not include", next_step=include
             )
         situation = "the cluster is available, but" if serves else "the member"
         return errors.MembersUnaccounted(

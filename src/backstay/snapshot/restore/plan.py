@@ -319,7 +319,7 @@ def _steps(facts: SourceFacts, targets: tuple[Target, ...]) -> list[str]:
     directories = ", ".join(str(target.directory) for target in targets)
     return [
         f"read {facts.description} and verify it",
-        f"use the source records to build a new database (up to {size_text(facts.file_size)}) for {directories}",
+        f"use the source records to build a new database (up to {size_text(facts.file_size)} per directory) for {directories}",
         "read the new database back and compare it with the source",
         f"rename the new {'directories to their final names' if len(targets) > 1 else 'directory to its final name'}",
     ]

@@ -29,9 +29,7 @@ class Roots:
     headers: Mapping[bytes, bytes] = field(default_factory=dict)
     is_newest: bool = False
     keeps_its_pages: bool = False
-    found_by: str = (
-        "the B+tree cannot be found because both meta pages and all pages that list the buckets are unreadable"
-    )
+    found_by: str = "no B+ tree, because both meta pages and all pages that list the buckets are unreadable"
 
 
 def find_roots(database: Database) -> Roots:

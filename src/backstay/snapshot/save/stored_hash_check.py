@@ -111,8 +111,8 @@ def _comparison(member: HashSource, confirmed: set[MemberId]) -> Comparison:
     if member.member_id in confirmed:
         return Comparison(member.endpoint, member.member_id, Verdict.SAME)
     why = (
-        "this member has no stored compaction hash for a quick check, and a full comparison was skipped because the "
-        "member was already compared within the last day"
+        "this member has no comparable compaction hash for a quick check, and a full comparison was skipped because "
+        "the member was already compared within the last day"
     )
     return Comparison(member.endpoint, member.member_id, Verdict.NOT_COMPARED, why)
 

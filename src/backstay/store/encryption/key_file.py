@@ -80,6 +80,6 @@ def _refuse(why: str, where: str) -> NoReturn:
         "the key file cannot be used",
         where=where,
         why=why,
-        next_step="each line of the file must contain a different key, consisting of 32 bytes encoded in base64; you "
-        "can generate a key with `backstay encryption new-key NEW-FILE`",
+        next_step="list each key once, on its own line, as 32 bytes encoded in base64; you can generate a key with "
+        "`backstay encryption new-key NEW-FILE`",
     )
