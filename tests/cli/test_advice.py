@@ -49,7 +49,7 @@ def test_before_the_first_backup_status_says_so_and_its_command_makes_one(host: 
     with Etcd() as etcd:
         host.configure(etcd.endpoint)
         said = host.says("status")
-        assert "no backups yet" in said.splitlines()[0]
+        assert "there is no backup yet" in said.splitlines()[0]
         _, *words = shlex.split(next(commands_in(said)))
         assert words == ["run", "--now", "--cluster", "shop", *host.options]
         run(words, host.environment)

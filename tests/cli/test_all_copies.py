@@ -137,12 +137,14 @@ def test_a_held_backup_reaches_every_copy_outlives_the_rules_and_expires_after_i
     site.nights()
     assert "near, far and files" in site.type("backup --dry-run")
     said = site.type("backup --tag before-upgrade --hold")
-    assert re.fullmatch(r"Saved to near, far and files: 11 keys, .* of new data, tag before-upgrade.\nHeld: .*\n", said)
+    assert re.fullmatch(
+        r"Saved to near, far and files: 11 keys, .* of new data, tag before-upgrade.\nHold reason: .*\n", said
+    )
     site.nights(6)
     (held,) = (one for one in site.json("list") if one["tags"] == ["before-upgrade"])
     assert list(site.copies(held["id"])) == PLACES
     assert [one["repositories"] for one in site.json("hold list")] == [PLACES]
-    assert "is held: before-upgrade" in site.type("delete before-upgrade --yes", 9)
+    assert "is protected by a hold: before-upgrade" in site.type("delete before-upgrade --yes", 9)
     file = site.copies(held["id"])["files"]
 
     assert site.json("hold remove before-upgrade --reason done")["repositories"] == PLACES
@@ -181,7 +183,7 @@ def test_a_copy_that_is_away_is_named_and_the_printed_commands_make_up_for_it(si
     assert [one["repositories"] for one in site.json("hold list")] == [PLACES]
     listed = site.type("list")
     assert re.findall(r"near,\S+", listed) == ["near,far,files", "near,files"]
-    assert re.search(r"2 backups of etcd; near takes .*B, far .*B, files .*B", listed)
+    assert re.search(r"2 backups of etcd; near uses .*B, far .*B, files .*B", listed)
     with site.without("near"):
         assert "far,files" in site.type("list", 8)
     site.type("backup")

@@ -85,8 +85,10 @@ def test_the_log_names_a_slow_storage(host: Host, monkeypatch: pytest.MonkeyPatc
     """For the log, each request to the bucket takes five seconds."""
     monkeypatch.setattr(log, "time", SimpleNamespace(monotonic=lambda: 5.0 * len(host.bucket.asked)))
     host.run("run", "--now")
-    assert re.search(r"put runs/\S+ in s3://backups/pre at \S+ was slow, \d+\.000 s", host.log.read_text())
-    assert re.search(r"storage s3://backups/pre at \S+ took \d\d+\.000 s for \d+ requests", host.log.read_text())
+    assert re.search(r"put runs/\S+ in s3://backups/pre at \S+ was slow \(\d+\.000 s\)", host.log.read_text())
+    assert re.search(
+        r"storage backend s3://backups/pre at \S+ took \d\d+\.000 s for \d+ requests", host.log.read_text()
+    )
 
 
 def test_the_log_names_an_expired_credential(host: Host) -> None:

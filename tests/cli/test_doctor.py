@@ -163,7 +163,7 @@ def test_the_answer_begins_with_the_cause_and_ends_with_the_next_command(
 ) -> None:
     doctor(host, "--skip", "clock,space", "--quiet")
     lines = capsys.readouterr().out.rstrip().splitlines()
-    assert lines[0].startswith("CAUSE: etcd does not run")
+    assert lines[0].startswith("CAUSE: etcd is not running")
     assert lines[-1].startswith("NEXT:  ")
 
 

@@ -89,7 +89,7 @@ def test_commands_show_the_values_of_an_encrypted_store_with_its_key_file(
         assert run([*words, "--encryption-config", str(file)], {}) == 0
         assert "marmalade" in capsys.readouterr().out
     assert run(["snapshot", "status", str(data / "member/snap/db")], {}) == 0
-    assert f"encrypted with these keys: {key_name(file)}" in capsys.readouterr().err
+    assert f"encrypted with the following keys: {key_name(file)}" in capsys.readouterr().err
     run(["snapshot", "verify", str(data)], {})
     assert "values-sealed" in capsys.readouterr().out
     assert run(["serve", "--dry-run", "--from", str(data), "--encryption-config", str(file)], {}) == 0

@@ -42,7 +42,7 @@ def test_a_name_with_shell_characters_or_a_dash_stays_a_name(laptop: Laptop, tmp
 @pytest.mark.slow
 def test_another_version_is_refused(laptop: Laptop) -> None:
     laptop.install("ssh", greeting("0.0.1"))
-    assert "cp1 has backstay 0.0.1" in laptop.error("recover")["what"]
+    assert "cp1 runs backstay 0.0.1" in laptop.error("recover")["what"]
 
 
 @pytest.mark.slow

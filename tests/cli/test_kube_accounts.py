@@ -151,7 +151,9 @@ def test_an_account_that_exists_is_not_changed_for_one_workload(
     source = backup(tmp_path, ROOT, SHOP, workload("Deployment", {}), account, made("Secret", "pull"))
     assert restore(server, source, "deployment/db", "-y") == 0
     said = capsys.readouterr().out
-    assert "lacks Secret shop/pull" in said and "imagePullSecrets" not in (server.find("sa", "default", "shop") or {})
+    assert "is missing Secret shop/pull" in said and "imagePullSecrets" not in (
+        server.find("sa", "default", "shop") or {}
+    )
     assert follow(said, tmp_path) == 0 and server.find("secret", "pull", "shop")
 
 

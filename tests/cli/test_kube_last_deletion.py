@@ -305,7 +305,7 @@ def test_the_advice_to_repeat_a_command_names_the_state_that_it_has_read(
     history.put("shop/a", labels={"value": "bad"})
     history.start()
     history.restore("-n", "shop", "cm/a", *words)
-    (state,) = re.findall(r"run the command again with `--at ([^`]+)`", history.said)
+    (state,) = re.findall(r"rerun the command with `--at ([^`]+)`", history.said)
     history.days_pass(1)
     history.delete("shop/a")
     history.start()

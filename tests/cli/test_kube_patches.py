@@ -53,7 +53,7 @@ def test_an_excluded_object_is_neither_restored_nor_pruned_and_what_needs_it_is_
     words = ("--exclude", "namespace/test,secret/added", "--exclude", "crd,pc", "--exclude", "configmap/app", "--prune")
     assert restore(server, source, *words, "-y", "--wait", "1h") == 3
     said = capsys.readouterr().err
-    assert f"it needs CustomResourceDefinition orders.{GROUP}, which is missing and excluded" in said
+    assert f"it requires CustomResourceDefinition orders.{GROUP}, which is missing and excluded" in said
     assert "Deployment shop/web refers to PriorityClass high, which is missing from the cluster and excluded" in said
     written = {path.partition("?")[0].rpartition("/")[2] for method, path in server.writes if method != "PATCH"}
     assert written == {"selfsubjectaccessreviews", "namespaces", "secrets", "replicasets", "deployments"}
@@ -90,7 +90,13 @@ def test_an_export_has_the_patches_and_lacks_the_exclusions(tmp_path: Path, caps
     assert "spec.replicas: 2 -> 0" in capsys.readouterr().out
 
 
-@pytest.mark.parametrize(("policy", "patched", "fate"), [("Delete", "Retain", "EMPTY"), ("Retain", "Delete", "gets")])
+@pytest.mark.parametrize(
+    ("policy", "patched", "fate"),
+    [
+        ("Delete", "Retain", "EMPTY"),
+        ("Retain", "Delete", "is bound to a recreated volume, which recovers the original data"),
+    ],
+)
 def test_a_patch_does_not_change_what_the_storage_has_done_with_the_data(
     policy: str, patched: str, fate: str, server: SmallApiServer, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:

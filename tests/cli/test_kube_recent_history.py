@@ -276,7 +276,7 @@ def lose_in_every_scope(day: Day) -> None:
 
 @pytest.mark.parametrize(
     ("answer", "status", "last_line"),
-    [("a", 0, "4 objects are back"), ("y\nm", 0, "Not restored: "), ("", 130, "Nothing was changed.")],
+    [("a", 0, "4 objects were restored"), ("y\nm", 0, "Not restored: "), ("", 130, "No changes were made.")],
 )
 def test_a_person_takes_the_whole_accident_or_the_selection_or_nothing(
     day: Day, answer: str, status: int, last_line: str, capsys: pytest.CaptureFixture[str]

@@ -265,7 +265,7 @@ def test_a_requested_port_that_another_service_has_is_a_conflict_and_an_assigned
         {"apiVersion": "v1", "kind": "Service", "metadata": {"name": "thief"}, "spec": {"ports": ports}}, "other"
     )
     assert restore(server, source, "-n", "shop", "-y") == 3
-    assert "services/fixed -n shop  nodePort 30080 belongs to services/thief in other" in capsys.readouterr().err
+    assert "services/fixed -n shop  nodePort 30080 is in use by services/thief in other" in capsys.readouterr().err
     assert server.find("service", "fixed", "shop") is None
     found = server.find("service", "any", "shop")
     assert found is not None and "nodePort" not in found["spec"]["ports"][0]
@@ -447,7 +447,7 @@ def test_a_volume_gets_the_uid_of_the_claim_that_has_lost_it_and_the_claim_is_ch
     assert (
         restore(server, backup(tmp_path, ROOT, SHOP, claim, volume), "-n", "shop", "-y") == 75
     )  # no controller binds it
-    assert "persistentvolumeclaims/logs: the claim is Lost, but was bound" in capsys.readouterr().err
+    assert "persistentvolumeclaims/logs: the PVC is Lost, but was bound" in capsys.readouterr().err
     found = server.find("pv", "disk")
     assert found is not None and found["spec"]["claimRef"]["uid"] == claim["metadata"]["uid"]
 
@@ -473,9 +473,9 @@ def test_an_object_that_is_being_deleted_is_a_loss_with_its_finalizers(
     held = {"finalizers": ["resources-finalizer.argocd.argoproj.io"]}
     source = backup(tmp_path, ROOT, SHOP, made("ConfigMap", "apps", metadata=held))
     put(etcd, SHOP, made("ConfigMap", "apps", metadata=held | {"deletionTimestamp": "2026-12-24T18:30:00Z"}))
-    words = "held by resources-finalizer.argocd.argoproj.io: if Argo CD is running, it deletes everything that the application"
+    words = "blocked by resources-finalizer.argocd.argoproj.io: if Argo CD is running, it deletes everything that the application"
     assert run(["kube", "lost", "--from", str(source), "--endpoints", etcd.endpoint], {}) == 3
-    assert f"- configmaps shop/apps (is being deleted)\n    {words}" in capsys.readouterr().out
+    assert f"- configmaps shop/apps (being deleted)\n    {words}" in capsys.readouterr().out
     assert restore(server, source, "--dry-run") == 3
     assert words in capsys.readouterr().out
     assert restore(server, source, "-y") == 75
@@ -661,7 +661,8 @@ def test_a_copy_suspends_cron_jobs_loses_the_label_of_argo_cd_and_names_what_poi
     )  # fmt: skip
     assert restore(server, source, "-n", "shop", "--to-namespace", "copy", "-y") == 0
     said = capsys.readouterr().err
-    assert "ClusterRoleBinding nodes points to" in said and "RoleBinding other/all points to" in said
+    assert "ClusterRoleBinding nodes still refers to the original" in said
+    assert "RoleBinding other/all still refers to the original" in said
     assert "unrelated" not in said and "cronjobs.batch/bill -n copy is suspended" in said
     assert (server.find("cronjob", "bill", "copy") or {})["spec"]["suspend"] is True
     assert "instance" not in json.dumps(server.find("deployment", "web", "copy"))

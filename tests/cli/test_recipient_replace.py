@@ -182,7 +182,7 @@ def test_a_copy_that_was_away_keeps_the_old_keys_until_the_command_is_repeated(c
     assert copies.replace("--keys", moved).status == 0
     assert (moved / "recovery-kit.txt").read_text() == kit
     assert all(copies.readable(moved / "operator.key", "far")) and not any(copies.readable(copies.kit, "far"))
-    assert "Nothing was changed" in copies.replace("--keys", moved).out
+    assert "No changes were made" in copies.replace("--keys", moved).out
 
 
 @pytest.mark.extended

@@ -145,7 +145,7 @@ def test_a_manifest_that_does_not_parse_is_named(
     manifest.write_text("kind: Pod\nspec: [unclosed\n")
     status, said = refusal(node.root, capsys, "--from", snapshot)
     assert status == ExitStatus.USAGE
-    assert "cannot be read" in said
+    assert "cannot read a control-plane manifest" in said
     assert str(manifest) in said
     assert "kubeadm init phase" in said
 
@@ -197,7 +197,7 @@ def test_every_other_member_must_be_accounted_for(
     node.write_manifest("etcd", [*command, peers])
     status, said = refusal(node.root, capsys, "--from", snapshot)
     assert status == ExitStatus.REFUSED
-    assert "etcd on second could restart and resume the old cluster" in said
+    assert "etcd on second could restart and bring the old cluster back" in said
     assert "--gone second" in said
     assert sorted(each.stem for each in node.manifests.iterdir()) == sorted(STOP_ORDER)
     assert recover(node.root, "--from", snapshot, "--plan", "-v") == 0
@@ -223,7 +223,7 @@ def test_a_full_disk_is_refused_before_anything_stops(
     status, said = refusal(node.root, capsys, "--from", snapshot, "--yes")
     assert status == ExitStatus.STORAGE
     assert "not enough disk space for the restored data" in said
-    assert "next: free up space on this disk" in said
+    assert "next: free up disk space" in said
     assert not node.path(DIRECTORY).exists()
 
 

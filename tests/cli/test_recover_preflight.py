@@ -77,7 +77,7 @@ def test_a_missing_image_is_refused_unless_the_administrator_insists(
     assert f"pull {image}`" in said and "--skip-preflight" in said
     status, said = plan("--skip-preflight")
     assert status == 0
-    assert "may not start again" in said and image in said
+    assert "may fail to restart" in said and image in said
 
 
 def test_the_image_of_a_pod_that_is_not_stopped_is_only_a_note(
@@ -100,15 +100,15 @@ def test_a_pause_image_that_the_runtime_does_not_name(node: ControlPlane, runtim
     status, said = plan()
     assert status == 0 and "may not be the version that the container runtime requires" in said
     runtime.images.remove(PAUSE)
-    assert "does not have the pause image, which" in plan()[1]
+    assert "is missing the pause image, which" in plan()[1]
     write(node, "/etc/containerd/config.toml", "[plugins.x.pinned_images]\n  sandbox = 'mirror.example/sandbox:1'\n")
-    assert "does not have the pause image mirror.example/sandbox:1" in plan()[1]
+    assert "is missing the pause image mirror.example/sandbox:1" in plan()[1]
 
 
 def test_the_runtime_of_the_kubelet_is_asked_and_no_other(node: ControlPlane, runtime: Runtime, plan: Plan) -> None:
     write(node, "/var/lib/kubelet/config.yaml", "containerRuntimeEndpoint: unix:///run/crio/crio.sock\n")
     status, said = plan()
-    assert status == ExitStatus.REFUSED and "unix:///run/crio/crio.sock does not work" in said
+    assert status == ExitStatus.REFUSED and "unix:///run/crio/crio.sock is not working" in said
     with serving(node.root, runtime.images, socket="run/crio/crio.sock") as other:
         assert plan()[0] == 0
         other.is_ready = False

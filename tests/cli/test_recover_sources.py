@@ -47,7 +47,7 @@ def test_a_backup_and_the_log_lose_nothing_and_the_runners_up_say_what_they_woul
     first, last = host.has_file("first.db", 2), host.has_file("last.db", 1)
     before = sorted(host.plane.root.rglob("*"))
     plan = host.plan()
-    assert (plan["source"], plan["why_incomplete"]) == (f"{last} + the log of {host.data}", "")
+    assert (plan["source"], plan["why_incomplete"]) == (f"{last} + the WAL in {host.data}", "")
     assert plan["revision_before"] == host.past.revisions["crashed"]
     assert [(row["options"], row["lost_seconds"], row["lost_revisions"]) for row in plan["sources"]] == [
         (f"--from {last} --roll-forward", 0, 0),
@@ -72,7 +72,7 @@ def test_the_question_hides_details_but_no_warning(host: Host, monkeypatch: pyte
     monkeypatch.setattr("sys.stdin", io.StringIO("n\nn\n"))
     assert host.run("recover", "--from", first) == ExitStatus.INTERRUPTED
     assert [notice for notice in plan["notices"] if notice in host.err] == warnings
-    assert "Recover? (-v shows the steps, and 1 other source)" in host.err
+    assert "Recover? (-v shows the steps and 1 other source)" in host.err
     assert "Other sources" not in host.err
 
     assert host.run("recover", "--from", first, "-v") == ExitStatus.INTERRUPTED
@@ -157,7 +157,7 @@ def test_a_whole_directory_and_a_log_from_the_first_start_need_no_backup(host: H
     host.has_directory("crashed")
     assert [host.plan()[field] for field in ("source", "why_incomplete")] == [str(host.data), ""]
     host.has_directory("born", is_damaged=True)
-    assert [host.plan()[field] for field in ("source", "why_incomplete")] == [f"the log of {host.data}", ""]
+    assert [host.plan()[field] for field in ("source", "why_incomplete")] == [f"the WAL in {host.data}", ""]
 
 
 def test_a_database_without_a_log_is_better_than_an_older_backup(host: Host) -> None:
@@ -213,7 +213,7 @@ def test_the_plan_says_why_the_empty_cluster_is_not_used(host: Host) -> None:
     plan = host.plan()
     assert plan["source"] == str(last)
     assert (plan["sources"][0]["lost_seconds"], plan["sources"][0]["lost_revisions"]) == (None, None)
-    assert all("empty cluster" in problems(plan)[str(path)] for path in (host.data, empty))
+    assert all("the cluster is empty" in problems(plan)[str(path)] for path in (host.data, empty))
 
 
 def test_a_directory_that_was_moved_aside_never_proves_that_nothing_is_lost(host: Host) -> None:
@@ -256,7 +256,7 @@ def test_a_damaged_value_comes_from_the_backup_or_the_log(host: Host, key: bytes
     database.write_bytes(database.read_bytes().replace(right, wrong))
     last = host.has_file("last.db", 1)
     plan = host.plan(*(("--from", host.data) if is_named else ()))
-    assert (plan["source"], plan["why_incomplete"]) == (f"{last} + the log of {host.data}", ""), hint
+    assert (plan["source"], plan["why_incomplete"]) == (f"{last} + the WAL in {host.data}", ""), hint
 
 
 def test_the_backup_of_an_installation_with_another_authority_is_not_chosen(host: Host) -> None:
@@ -349,7 +349,7 @@ def test_a_key_is_asked_for_only_if_the_best_source_needs_it(host: Host, monkeyp
     host.has_repository(with_key=False)
     host.has_directory("crashed", is_damaged=True)
     assert host.run("recover", "--plan") == errors.KeyUnavailable.kind.exit_status
-    assert "give operator.key or the recovery kit" in host.err
+    assert "specify operator.key or this repository's recovery kit" in host.err
     with monkeypatch.context() as terminal:
         terminal.setattr("sys.stdin.isatty", lambda: True)
         terminal.setattr("backstay.cli.key_question._read_hidden", lambda: str(host.kit))
@@ -358,7 +358,7 @@ def test_a_key_is_asked_for_only_if_the_best_source_needs_it(host: Host, monkeyp
     packed.write_bytes(gzip.compress(host.has_file("first.db", 2).read_bytes()))
     packed.with_name("first.db").unlink()
     plan = host.plan()
-    assert plan["source"] == f"{packed} + the log of {host.data}"
+    assert plan["source"] == f"{packed} + the WAL in {host.data}"
     assert not plan["why_incomplete"]  # the fingerprints show that the backups have nothing more
     shutil.rmtree(host.place / "state")
     assert host.run("recover", "--plan") == errors.KeyUnavailable.kind.exit_status
@@ -408,7 +408,7 @@ def test_a_distribution_gets_its_own_snapshot_with_the_log(host: Host) -> None:
     host.has_directory("crashed", is_damaged=True).rename(server / "etcd")
     snapshot = host.has_file("last.db", 1).rename(server / "snapshots/etcd-snapshot-node-1699996400")
     assert host.run("recover", "-o", "json") == ExitStatus.WARNINGS, host.err
-    assert f"{snapshot} + the log of {server / 'etcd'}" in host.err
+    assert f"{snapshot} + the WAL in {server / 'etcd'}" in host.err
     prepared = json.loads(host.out)
     assert prepared["revision_before"] == host.past.revisions["crashed"]
     assert host.run("snapshot", "verify", prepared["file"]) == 0
@@ -459,7 +459,7 @@ def test_a_storage_that_was_not_read_is_not_called_empty(host: Host) -> None:
     host.has_repository()
     host.near.rename(host.place / "unmounted")
     assert host.run("recover", "--plan") != 0
-    assert host.err.startswith("Error: near was not read: ")
+    assert host.err.startswith("Error: near could not be read: ")
 
 
 def test_the_copies_of_a_newer_backup_share_one_notice(host: Host) -> None:
@@ -468,7 +468,7 @@ def test_the_copies_of_a_newer_backup_share_one_notice(host: Host) -> None:
         host.has_file("last.db", 1, called=name)
     plan = host.plan("--from", host.has_file("born.db", 2))
     (notice,) = (notice for notice in plan["notices"] if "has newer data" in notice)
-    assert notice.endswith("; likewise 1 other source")
+    assert notice.endswith("; the same applies to 1 other source")
 
 
 def test_a_loss_of_unknown_length_begins_at_the_time_of_the_backup() -> None:

@@ -202,7 +202,7 @@ def test_a_maintainer_measures_the_rto_and_status_says_level_date_and_engine(hos
     assert (proof["level"] in ("rebuilt", "drilled"), "backstay" in proof["engine"], bool(proof["time"])) == (True,) * 3
     assert lines_of(host.root / "m.prom", "backstay_measured_rto_seconds")
     text = host.say("status")
-    assert "the limit is 15 min (RPO)" in text
+    assert "; RPO 15 min" in text
     assert text.startswith("OK: ")
     assert "by backstay" in host.say("status", "-v")
     (only,) = json.loads(host.say("status", "near", "-o", "json"))
@@ -228,7 +228,7 @@ def test_two_clusters_with_one_name_are_reported_if_an_identity_is_given(
     monkeypatch.setattr(fake_member, "CLUSTER_ID", 0xB0B)
     host.forget_when()
     said = host.say("run", "--once", "--cluster", "eu")
-    assert "another host stored a backup" in said
+    assert "another host has already taken one" in said
     host.say("backup", "near", "--cluster", "eu")
     assert "cluster-name-shared" not in {each["code"] for each in host.status(0)["findings"]}
     monkeypatch.undo()
@@ -243,7 +243,7 @@ def test_two_clusters_with_one_name_are_reported_if_an_identity_is_given(
     first = json.loads(host.say("list", "near", "-o", "json"))[0]["id"]
     for words in (("list",), ("check",), ("verify",), (*restore, "--at", first)):
         host.say(*words, "near", "-i", host.key)
-        assert "two clusters store their backups under the same name, eu: " in host.err, words
+        assert "two clusters are storing backups under the same name (eu): " in host.err, words
 
 
 def test_run_stays_and_keeps_the_promise_by_itself(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -43,10 +43,10 @@ def test_config_init_stores_the_webhook_in_a_private_file_and_can_be_repeated(se
     assert setup.hosts.config.stat().st_mode & 0o777 == 0o644
     assert len(setup.hosts.alerts) == 1
 
-    assert "nothing was changed" in setup.hosts.must(*words)
+    assert "no changes were made" in setup.hosts.must(*words)
     assert setup.hosts.type(*words[:-1], f"{setup.hosts.hook}/other").status == 9
     set_alert(setup, setup.hosts.hook)  # as 0.10.0 wrote it
-    assert "nothing was changed" in setup.hosts.must(*words)
+    assert "no changes were made" in setup.hosts.must(*words)
 
 
 def test_deploy_moves_the_secret_receivers_of_an_existing_configuration(

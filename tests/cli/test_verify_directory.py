@@ -52,7 +52,7 @@ def test_a_damaged_directory_never_ends_in_a_traceback(
     assert run(["snapshot", "verify", str(directory), "-o", "json"], {}) in (0, 3, 4)
     out, err = capsys.readouterr()
     assert "unexpected" not in err
-    assert out or "fit together" in err or "not" in err
+    assert out or "directory-inconsistent" in err or "not" in err
 
 
 def test_a_directory_of_another_kind_is_refused(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:

@@ -73,7 +73,7 @@ def test_a_backup_is_compared_with_the_running_etcd(newest_peer: Peer, tmp_path:
                 )
                 said = follow(console, target)
                 assert "2 objects were deleted" in said and "1 created" in said
-                assert "held ConfigMap, shop held by a.test/b: if the finalizer's controller is running" in said
+                assert "held ConfigMap, shop blocked by a.test/b: if the finalizer's controller is running" in said
                 assert "new ConfigMap shop" in follow(console, f"{target}&list=created")
                 counts = json.loads(console.get(f"{target}&as=json").body)["counts"]
                 assert (counts["deleted"], counts["created"]) == (2, 1)

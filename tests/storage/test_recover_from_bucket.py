@@ -32,7 +32,7 @@ def test_plain_copies_in_a_bucket_are_read_with_the_credentials_of_the_units(hos
         )
         (settings / "backstay.env").write_text(environment_file(server.environment))
         plan = host.plan()
-        assert plan["source"].endswith(f"/etcd-backup-20231114-200000.db + the log of {host.data}")
+        assert plan["source"].endswith(f"/etcd-backup-20231114-200000.db + the WAL in {host.data}")
         assert "not checked because a private key is required" in problems(plan).values()
         assert host.plan(*shlex.split(plan["sources"][0]["options"]))["why_incomplete"].endswith(
             "a private key is required"
