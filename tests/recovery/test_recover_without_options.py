@@ -62,7 +62,7 @@ def test_no_acknowledged_write_is_lost_with_a_destroyed_database(
         plane.kubelet.go_on()  # which starts etcd again and again, in vain
 
         assert host.run("recover", "--yes") == 0, host.err
-        assert "(near) plus later writes from etcd's WAL" in host.out
+        assert "in repository near, plus later writes from etcd's WAL" in host.out
         assert "Lost: nothing." in host.out
         assert "Now:" not in host.out, "nothing is lost, and the cluster is backed up"
         assert served(plane) == acknowledged

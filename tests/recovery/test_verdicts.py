@@ -342,7 +342,7 @@ def test_an_answer_does_not_cover_a_majority_that_has_gone_back_during_the_quest
     write(hosts["cp3"], "only-on-cp3")
     halt(hosts["cp3"])
     with ssh.laptop.start("recover") as command:
-        assert any("joins and replicates data" in line for line in command.stderr)
+        assert any("joins and syncs its data" in line for line in command.stderr)
         hosts.power_cut()
         put_back(disks)
         hosts.power_on("cp1", "cp2")

@@ -71,7 +71,7 @@ def describe_kept(tier: Tier) -> str:
     policy, a_day = tier.retention, backups_a_day(tier)
     has_more = tier.thinning is not None and a_day > 1
     recent = f", plus all from the last {span_text(policy.all_within)}" if has_more else ""
-    return f"{tier.kept}{recent}: about {counted(kept_backups(policy, a_day), 'backup')}"
+    return f"{tier.kept}{recent} (about {counted(kept_backups(policy, a_day), 'backup')})"
 
 
 def describe_changes(kept: Period) -> str:

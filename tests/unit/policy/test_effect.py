@@ -41,7 +41,7 @@ def test_the_number_of_kept_backups_is_about_what_retention_keeps(schedule: str,
 def test_the_last_five_of_a_short_schedule_are_a_whole_day() -> None:
     assert (
         describe_kept(tier_of("*/2 * * * *", "keep_last = 5"))
-        == "the last 5, plus all from the last 24 h: about 720 backups"
+        == "the last 5, plus all from the last 24 h (about 720 backups)"
     )
 
 

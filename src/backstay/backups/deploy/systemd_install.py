@@ -85,7 +85,7 @@ def link_configuration(file: Path, link: Path, reporter: Reporter) -> None:
             f"`recover` from another directory, add `{fragment('--config {}', file)}`"
         )
     else:
-        reporter.note(f"linked {link} to {file} so that backstay finds this configuration from any directory")
+        reporter.note(f"Linked {link} to {file} so that backstay finds this configuration from any directory")
 
 
 def enabled_units(units: Mapping[str, str]) -> list[str]:

@@ -27,6 +27,7 @@ from backstay.cli.output.diagnosis import (
 )
 from backstay.cli.output.fact_sheet import sheet_data
 from backstay.cli.output.findings import findings_plain
+from backstay.cli.output.member_state import state_cell
 from backstay.cli.output.tables import columns, printable
 from backstay.doctor.diagnosis import NONE, UNKNOWN, main_warning
 from backstay.doctor.rule import Check
@@ -157,7 +158,7 @@ def _text(diagnosis: ClusterDiagnosis, repairs: Sequence[HostRepair], *, verbose
     has_sheet = verbose or is_wanted
     details = [f"{printable(row.host)}:\n{text}" for row in diagnosis.hosts if verbose and (text := _details(row))]
     rows = [
-        (row.host, row.member or "-", row.state, row.revision or "-", _problem(row, diagnosis))
+        (row.host, row.member or "-", state_cell(row.state), row.revision or "-", _problem(row, diagnosis))
         for row in diagnosis.hosts
     ]
     table = columns(("HOST", "MEMBER", "STATE", "REVISION", "PROBLEM"), rows)

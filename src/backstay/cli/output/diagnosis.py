@@ -72,7 +72,7 @@ def _cause_lines(diagnosis: Diagnosis, most_lines: int, *, has_sheet: bool) -> I
         return
     yield from labelled("OK" if diagnosis.cause == NONE else "CAUSE", diagnosis.summary, most_lines)
     if diagnosis.cause != NONE and not has_sheet:
-        yield from link_lines(diagnosis.links, proof)
+        yield from link_lines([link for link in diagnosis.links if link.fact != diagnosis.summary], proof)
     yield from labelled("PROOF", proof, most_lines)
 
 
@@ -294,7 +294,11 @@ def _other_findings(diagnosis: Diagnosis, shown: Finding | None) -> str:
     unrelated = [finding for finding in others if finding.code not in diagnosis.explains]
     codes = list(dict.fromkeys(finding.code for finding in unrelated if finding.severity is not Severity.NOTE))
     notes = sum(finding.severity is Severity.NOTE for finding in unrelated)
-    counts = ((len(codes[3:]), "more warning"), (len(others) - len(unrelated), "consequence"), (notes, "note"))
-    parts = [*codes[:3], *(counted(count, word) for count, word in counts if count)]
-    first = "" if diagnosis.cause == NONE else "fix the cause first; "
+    counts = (
+        (len(codes[3:]), "more warning", ""),
+        (len(others) - len(unrelated), "other problem", " with the same cause"),
+        (notes, "note", ""),
+    )
+    parts = [*codes[:3], *(counted(count, noun) + ending for count, noun, ending in counts if count)]
+    first = "fix the cause first; " if codes and diagnosis.cause != NONE else ""
     return f"{', '.join(parts)} ({first}see --verbose)" if parts else ""

@@ -58,7 +58,7 @@ def record_action(
     A failure is reported instead of raised, because the action has been carried out.
     """
     if not clusters:
-        reporter.note(f"{NOT_RECORDED} because the cluster is not defined in any backstay.toml on this host")
+        reporter.note(f"Note: {NOT_RECORDED} because the cluster is not defined in any backstay.toml on this host")
     entries = [replace(entry, user=operator_name(access.environment))]
     for cluster in clusters:
         try:
@@ -68,7 +68,7 @@ def record_action(
             reporter.warn(f"{NOT_RECORDED}: {problem}")
             continue
         if not copies:
-            reporter.note(f"{NOT_RECORDED} because {cluster.name} is backed up only to plain files")
+            reporter.note(f"Note: {NOT_RECORDED} because {cluster.name} is backed up only to plain files")
         jobs = {copy.name: partial(send_entries, copy, entries) for copy in copies if copy.name not in skipped}
         for name, result in ThreadedWorkers().work(jobs, _SECONDS).items():
             if result is not True:

@@ -152,10 +152,10 @@ def make_directory(location: str, access: Access, reporter: Reporter) -> None:
     """Create the directory `location`, but never its parent: if the parent is missing too, a disk is probably not mounted."""
     parsed = parse_location(location)
     if parsed.scheme == "sftp" and create_sftp_directory(parsed, access.credentials(parsed)):
-        reporter.note(f"created the directory {parsed}")
+        reporter.note(f"Created the directory {parsed}")
     path = Path(parsed.path)
     if parsed.scheme == "file":
         require_mounted(path, "the repository would be created")
     if parsed.scheme == "file" and not file_status.exists(path) and file_status.is_dir(path.parent):
         path.mkdir(mode=0o700)
-        reporter.note(f"created the directory {path}")
+        reporter.note(f"Created the directory {path}")

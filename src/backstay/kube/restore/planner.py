@@ -64,7 +64,7 @@ from backstay.kube.restore.request_bodies import body, restored_status
 from backstay.kube.restore.selection import Wanted, choose, dependents
 from backstay.kube.restore.service_addresses import Addresses, without
 from backstay.kube.restore.step_patches import StepPatches
-from backstay.kube.restore.steps import Action, Cause, Plan, Step
+from backstay.kube.restore.steps import NOT_RECREATED, Action, Cause, Plan, Step
 from backstay.kube.restore.storage_steps import StorageSteps
 from backstay.kube.restore.stuck_deletions import report_if_stuck
 from backstay.kube.restore.withheld_access import WithheldAccess
@@ -194,7 +194,7 @@ class Planner:
 
     def take_over(self, step: Step) -> None:
         """Turn a step into a creation: its object has vanished since the plan, or its controller does not create it."""
-        step.why = "its controller did not create it" if step.is_awaited else "it was deleted during the restore"
+        step.why = NOT_RECREATED if step.is_awaited else "it was deleted during the restore"
         step.problem, step.was_missing, step.lacks_only_links = "", True, False
         step.is_created = step.is_done = False
         step.owners = tuple(self._owners(step.identity, step.stored))

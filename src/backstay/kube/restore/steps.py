@@ -16,6 +16,8 @@ from backstay.kube.restore.volumes import Data, Fate
 from backstay.kube.safe_access import text
 from backstay.kube.values import Identity, JsonObject, KubernetesObject
 
+NOT_RECREATED = "its controller did not create it"
+"""The `why` of an object that the restore creates after waiting for a controller in vain."""
 _ADDRESS = re.compile(r"clusterIP|[nN]odePort")
 
 

@@ -106,7 +106,10 @@ def _image_warnings(host: Host, state: ImageState) -> Iterator[str]:
         yield f"could not check whether the control-plane images are present on this host: {asked}{state.why}"
     for image in state.images:
         if state.answers and image.is_present is None:
-            yield "a pause image is present, but it may not be the version that the container runtime requires"
+            yield (
+                "a pause image is present, but it may not be the version that the container runtime requires. If it "
+                "is not, pods cannot start until the runtime has pulled the required version"
+            )
         if image.is_always_pulled:
             yield (
                 f"the kubelet contacts the registry for {image} on every start (imagePullPolicy), so the registry "

@@ -49,6 +49,7 @@ from backstay.resolve.manual_etcd import remember_start
 from backstay.resolve.repositories import Access
 from backstay.resolve.secret_directory import prepare_secret_directory, secret_directory
 from backstay.runtime import file_status, machine, native
+from backstay.text.plural import enumerated, plural
 from backstay.text.time_zones import local_zone_name
 
 PLACES = ("near", "far")
@@ -487,9 +488,9 @@ def tell_shared_disk(repositories: Mapping[str, str], root: Path, reporting: Rep
     ]
     if shared:
         reporting.note(
-            f"these repositories are on the same disk as the operating system: {', '.join(shared)}. If that disk "
-            "fails, these backups will be lost with it. Mount a separate disk or a network share at these paths, or "
-            "use remote storage"
+            f"Note: {enumerated(shared)} {plural(len(shared), 'is', 'are')} on the same disk as the operating system. "
+            "If that disk fails, the backups will be lost with it. Mount a separate disk or a network share there, or "
+            "use remote storage."
         )
 
 
@@ -509,27 +510,29 @@ def _as_text(call: Call, setup: _Setup, following: Sequence[Command], undeletabl
     """The result for people: the files, the keys to move away, and the next commands."""
     tier = setup.tier
     repositories = setup.settings.repositories
-    changes = "" if tier.changes is None else f"; {describe_changes(tier.changes)}"
-    effect = [("Backups", describe_schedule(tier, call.now())), ("Kept", describe_kept(tier) + changes)]
+    changes = "" if tier.changes is None else f" and {describe_changes(tier.changes)}"
+    effect = [("Backups", describe_schedule(tier, call.now())), ("Retention", describe_kept(tier) + changes)]
     if not (setup.settings.receivers or call.environment.get(VARIABLE)):
         effect.append(("Alerts", NO_ALERT))
     if call.dry_run:
-        preview = pairs([(f"Would create {name}", location) for name, location in repositories.items()] + effect)
+        preview = pairs(
+            [(f"Would create repository {name}", location) for name, location in repositories.items()] + effect
+        )
         return f"{setup.text}\n{preview}\nNo files were written."
     rows = [
         ("Wrote", str(setup.file)),
         ("etcd", ", ".join(setup.settings.endpoints)),
-        *((f"Created {name}", location) for name, location in repositories.items()),
+        *((f"Repository {name}", location) for name, location in repositories.items()),
     ]
     deletes = (
         f"needs permission to delete files in {' and '.join(undeletable)}" if undeletable else "deletes expired backups"
     )
-    rows += [*effect, ("This host", f"runs a daily restore test; {deletes}")]
+    rows += [*effect, ("This host", f"runs a daily restore test and {deletes}")]
     kit, *same = setup.keys.recovery.values()
     away = [
-        f"{setup.keys.operator} decrypts all backups: keep it where you run restores",
-        f"{kit} is for emergencies: print it and store it securely",
-        *(f"{path} is a copy of the same recovery kit: move or delete it too" for path in same),
+        f"{setup.keys.operator} decrypts all backups. Keep it where you run restores.",
+        f"{kit} is the emergency recovery kit. Print it and keep it safe.",
+        *(f"{path} is a copy of the same kit. Move or delete it too." for path in same),
     ]
     commands = "\n".join(f"  {next_command}" for next_command in following)
     return f"{pairs(rows)}\n\n{keys_advice(away)}\n\nNext:\n{commands}"

@@ -19,11 +19,21 @@ from backstay.kube.history.whole_state import Gap
 from backstay.kube.restore.additions import STORAGE
 from backstay.kube.restore.namespace_copy import NamespaceCopy
 from backstay.kube.restore.other_losses import summary
-from backstay.kube.restore.steps import Action, Addition, Cause, Obstacle, ObstacleKind, Outcome, Plan, Step
+from backstay.kube.restore.steps import (
+    NOT_RECREATED,
+    Action,
+    Addition,
+    Cause,
+    Obstacle,
+    ObstacleKind,
+    Outcome,
+    Plan,
+    Step,
+)
 from backstay.kube.restore.volumes import Data, Fate
 from backstay.kube.safe_access import mappings, text
 from backstay.kube.values import Identity
-from backstay.text.plural import counted, plural
+from backstay.text.plural import counted, enumerated, plural
 from backstay.text.times import moment_text
 
 _MOST_NAMED, _MOST_LISTED = 10, 50
@@ -92,11 +102,17 @@ def _deletions(plan: Plan) -> Iterator[str]:
 
 def _kept_objects(plan: Plan) -> Iterator[str]:
     if kept := sum(not step.adaptation and step.has_old_data for step in plan.of(Action.KEEP)):
-        yield f"KEEP    {kept} already {plural(kept, 'matches', 'match')} the backup"
+        yield f"KEEP    {counted(kept, 'object')} already {plural(kept, 'matches', 'match')} the backup"
     if awaited := [step for step in plan.steps if step.is_awaited and step.is_expected and step.was_missing]:
-        kinds = Counter((step.identity.kind.lower(), step.identity.resource) for step in awaited)
-        named = ", ".join(counted(count, *words) for words, count in kinds.items())
-        yield f"EXPECT  {named}: the restore waits for controllers to create them"
+        kinds = Counter(_kind_forms(step.identity) for step in awaited)
+        named = enumerated(counted(count, *forms) for forms, count in kinds.items())
+        yield f"EXPECT  {named} should be recreated by {plural(len(awaited), 'its controller', 'their controllers')}"
+
+
+def _kind_forms(identity: Identity) -> tuple[str, str]:
+    """Return the singular and the plural of a kind, such as `NetworkPolicy` and `NetworkPolicies`."""
+    stem, resource = identity.kind[:-1], identity.resource
+    return identity.kind or resource, stem + resource[len(stem) :] if resource.startswith(stem.lower()) else resource
 
 
 def _removals(plan: Plan) -> Iterator[str]:
@@ -253,7 +269,7 @@ def result_text(plan: Plan) -> str:
     added = _added_result(plan)
     whole = sum(step.is_as_in_source for step in plan.steps)
     done = [written for written in plan.writing if written.is_done]
-    lines = [f"{counted(len(done), 'object')} restored, {whole} matching the backup"]
+    lines = [_restored_text(len(done), whole)]
     if not plan.writing and outcomes.keys() <= {Outcome.PRESENT} and not any(step.fate for step in plan.steps):
         lines = ["Nothing to restore."]
     if patched := sum(step.is_patched for step in done):
@@ -262,6 +278,11 @@ def result_text(plan: Plan) -> str:
         lines[0] += f"; controllers created {outcomes[Outcome.BY_CONTROLLER]} more"
     if outcomes[Outcome.NOT_NEEDED]:
         lines[0] += f"; {outcomes[Outcome.NOT_NEEDED]} skipped"
+    if taken_over := sum(step.why == NOT_RECREATED for step in done):
+        controllers = plural(taken_over, "its controller", "their controllers")
+        lines.append(
+            f"This includes {counted(taken_over, 'object')} that backstay created because {controllers} did not."
+        )
     lines += _volumes(step for step in plan.steps if not step.has_old_data and not step.problem)
     adapted = [step for step in plan.steps if step.adaptation and (step.is_done or step.action is Action.KEEP)]
     lines += _by_reason(adapted, lambda step: step.adaptation)
@@ -282,6 +303,17 @@ def result_text(plan: Plan) -> str:
         swapped = (step for step in done if step.obstacle is not None and step.has_old_data and not step.problem)
         lines += ["", "VOLUMES", *_volumes(swapped), *volumes]
     return "\n".join([*lines, *_unretained(plan), *_omissions(plan), *_new_addresses(plan)])
+
+
+def _restored_text(restored: int, matching: int) -> str:
+    count = f"{counted(restored, 'object')} restored"
+    if not restored:
+        return count
+    if matching == restored:
+        return f"{count}, {plural(restored, 'verified', 'all verified')} against the backup"
+    if restored == 1:
+        return f"{count}, but it does not match the backup"
+    return f"{count}, of which {matching} {plural(matching, 'matches', 'match')} the backup"
 
 
 def other_losses_text(plan: Plan) -> str:

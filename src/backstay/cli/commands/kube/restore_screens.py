@@ -143,9 +143,9 @@ class Screens:
 
     def _heading(self, state: OpenState) -> str:
         access = self._job.api.access
-        return printable(
-            f"{state.choice.source}, revision {state.objects.revision}  ->  {access.server} ({access.context})"
-        )
+        source = printable(f"{state.choice.source}, revision {state.objects.revision}")
+        target = printable(f'{access.server} (context "{access.context}")')
+        return f"Restore from: {source}\nRestore to:   {target}"
 
     def _plain(self, plan: Plan, *, is_verified: bool) -> dict[str, Plain]:
         job = self._job

@@ -16,6 +16,7 @@ lazy from backstay.cli.output.tables import Cell, columns
 lazy from backstay.kube.objects.usage import Usage, usage_of
 lazy from backstay.resolve.point_in_time import state_of_opened
 lazy from backstay.resolve.quota import quota_of
+lazy from backstay.text.plural import counted
 lazy from backstay.text.values import size_text
 
 _ROWS_ON_TERMINAL = 3
@@ -69,23 +70,25 @@ def top(call: Call, *, source: str, limit: int, kube: KubeSettings) -> None:
 
 
 def _file_text(file_bytes: int, quota: int | None) -> str:
-    limit = "" if quota is None else f"; quota: {size_text(quota)}" if quota else "; no quota"
-    return f"database file: {size_text(file_bytes)}{limit}"
+    limit = "" if quota is None else f" (quota: {size_text(quota)})" if quota else " (no quota)"
+    return f"Database file: {size_text(file_bytes)}{limit}"
 
 
 def _top_text(usage: Usage) -> str:
+    size_heading = Cell("BYTES", "SIZE")
+
     def name_cell(name: str, other_columns: int) -> Cell:
         """On a terminal, a name that would break its row loses its middle."""
         room = max(20, (width() or 1000) - other_columns)
         return Cell(name, name if len(name) <= room else f"{name[: room // 2]}…{name[room // 2 + 1 - room :]}")
 
     def shares(title: str, rows: Any) -> str:
-        header = (title, "LIVE", "BYTES", "HISTORY", "BYTES", "SHARE")
+        header = (title, "LIVE", size_heading, "HISTORY", size_heading, "SHARE")
         return columns(
             header,
             [
                 (
-                    name_cell(name or "(none)", 42),
+                    name_cell(name, 42) if name else Cell("(none)", f"(no {title.lower()})"),
                     row.live,
                     size_text(row.live_bytes),
                     row.history,
@@ -100,21 +103,27 @@ def _top_text(usage: Usage) -> str:
     compacted = "never compacted" if usage.compact_revision is None else f"compacted at {usage.compact_revision}"
     events = usage.events
     parts = [
-        f"revision {usage.revision}, {compacted}: {total.live} keys ({size_text(total.live_bytes)}) and "
-        f"{total.history} superseded or deleted revisions ({size_text(total.history_bytes)})",
+        f"At revision {usage.revision} ({compacted}), the database contains {total.live} live keys "
+        f"({size_text(total.live_bytes)}) and {total.history} superseded or deleted revisions "
+        f"({size_text(total.history_bytes)}).",
         shares("KIND", usage.kinds),
         shares("NAMESPACE", usage.namespaces),
-        columns(("LARGEST", "BYTES"), [(name_cell(name, 9), size_text(size)) for name, size in usage.largest]),
         columns(
-            ("MOST WRITTEN", "TIMES", "STORED"),
-            [(name_cell(name, 16), *counts) for name, *counts in usage.most_written],
+            (Cell("LARGEST", "LARGEST KEYS"), size_heading),
+            [(name_cell(name, 9), size_text(size)) for name, size in usage.largest],
         ),
-        f"leases: {usage.leases}, with {usage.leased_keys} keys attached; Events: {events.live} live and "
-        f"{events.history} superseded or expired, which together make up "
-        f"{(events.live + events.history) / max(1, total.live + total.history):.1%} of all stored writes",
+        columns(
+            (Cell("MOST WRITTEN", "MOST WRITTEN KEYS"), Cell("TIMES", "WRITES"), Cell("STORED", "STORED REVISIONS")),
+            [(name_cell(name, 27), *counts) for name, *counts in usage.most_written],
+        ),
     ]
-    first, *tables, last = parts
-    return "\n\n".join([paragraph(first, indent=""), *tables, paragraph(last, indent="")])
+    event_share = (events.live + events.history) / max(1, total.live + total.history)
+    totals = (
+        f"Leases: {usage.leases} ({counted(usage.leased_keys, 'key')} attached)",
+        f"Events: {events.live} live and {events.history} superseded or expired ({event_share:.1%} of all stored revisions)",
+    )
+    first, *tables = parts
+    return "\n\n".join([paragraph(first, indent=""), *tables, "\n".join(map(paragraph, totals))])
 
 
 def _top_plain(usage: Usage) -> dict[str, Any]:

@@ -4,25 +4,26 @@ from collections.abc import Iterator, Sequence
 
 from backstay.cli.commands.recover import reports
 from backstay.cli.commands.recover.rollback import key_rows, loss_rows
+from backstay.cli.output.member_state import state_cell
 from backstay.cli.output.tables import bullets, columns, pairs
 from backstay.recover import JoinReport, RecoverReport
 from backstay.recover.host.plan import PkiAction
 from backstay.recover.rollback import RollbackLoss
 from backstay.recover.sources.reader import ONLY_A_BACKUP
 from backstay.remote.recovery.driver import ClusterReport, ClusterRollback
-from backstay.remote.recovery.plan import Action, ClusterPlan, PlannedSource
+from backstay.remote.recovery.plan import Action, ClusterPlan, PlannedHost, PlannedSource
 
 _ACTIONS = {
     Action.KEEP: "keeps running",
     Action.BOOTSTRAP: "creates the new cluster",
-    Action.JOIN: "joins and replicates data",
+    Action.JOIN: "rejoins and syncs its data",
     Action.RESTART_API_SERVER: "restarts its API server",
 }
 
 
 def plan_text(plan: ClusterPlan, *, in_full: bool) -> str:
     """The plan for all hosts."""
-    rows = [(host.host, host.member or "-", host.state, _ACTIONS[host.action]) for host in plan.hosts]
+    rows = [(host.host, host.member or "-", state_cell(host.state), _action_text(host)) for host in plan.hosts]
     rows += [
         ("-", name, "gone", "leaves the cluster")
         for name in plan.gone
@@ -35,6 +36,10 @@ def plan_text(plan: ClusterPlan, *, in_full: bool) -> str:
         pairs([*facts, *reports.unreadable_rows(plan.unreadable)]),
     ]
     return reports.plan_screen(plan, plan.situation, [steps], summary, in_full=in_full)
+
+
+def _action_text(host: PlannedHost) -> str:
+    return "joins and syncs its data" if host.is_new and host.action is Action.JOIN else _ACTIONS[host.action]
 
 
 def _bootstrap_rows(plan: ClusterPlan, source: PlannedSource) -> list[tuple[str, object]]:

@@ -33,7 +33,7 @@ from backstay.recover.host.plan import ID_FORMAT, PkiAction
 from backstay.recover.sources.choice import SourceChoice
 from backstay.recover.sources.rows import SourceRow
 from backstay.text.notices import Routine, WithNotices, warnings_of
-from backstay.text.plural import counted
+from backstay.text.plural import counted, enumerated, plural
 from backstay.text.values import span_text
 
 _LONGEST_QUESTION = 72
@@ -108,13 +108,18 @@ def name_question(verb: str, name: str, *, in_full: bool) -> str:
 
 def restores_row(row: SourceRow, missing: int | None, *, own: str = "", host: str = "") -> tuple[str, object]:
     """The source and its keys. It lacks `missing` keys of the newest backup."""
-    parts = [source_title(row, own)]
+    text = source_title(row, own)
     if host:
-        parts.append(f"on {host}")
+        text += f", restored on {host}" if row.repository and not row.added_log else f" on {host}"
     if row.keys is not None:
-        parts.append(counted(row.keys, "key"))
+        text += f" ({_keys_text(row.keys, row)})"
     lacks = f"; missing {counted(missing, 'key')} from the latest backup" if missing else ""
-    return "Restores", ", ".join(parts) + lacks
+    return "Restores", text + lacks
+
+
+def _keys_text(keys: int, row: SourceRow | None) -> str:
+    """Return the number of keys in a source, worded so that it is not mistaken for the number of keys in its WAL."""
+    return counted(keys, "key") + (" in total" if row is not None and row.added_log else "")
 
 
 def loses_row(row: SourceRow, why_incomplete: str, *, adopts_log: bool, is_reinstalled: bool) -> tuple[str, object]:
@@ -163,13 +168,12 @@ def source_title(row: SourceRow, own: str = "") -> str:
     """A source as people say it. `own` is the data directory of this host's member."""
     if not row.repository:
         return row.title or row.name
-    backup = (
-        f"the backup of {moment(datetime.fromisoformat(row.backup_time), seconds=row.needs_seconds)} ({row.repository})"
-    )
+    time = moment(datetime.fromisoformat(row.backup_time), seconds=row.needs_seconds)
+    backup = f"the backup of {time} in repository {row.repository}"
     if not row.added_log:
         return backup
     log = "etcd's WAL" if row.added_log == own else f"the WAL in {row.added_log}"
-    return f"{backup} plus later writes from {log}"
+    return f"{backup}, plus later writes from {log}"
 
 
 def runners_up(rows: Sequence[SourceRow]) -> list[str]:
@@ -244,9 +248,9 @@ def join_plan_text(plan: JoinPlan, *, in_full: bool) -> str:
 
 def join_rows(kept: Sequence[str], losing: Sequence[str]) -> list[tuple[str, object]]:
     """The first rows of a plan in which the `kept` members go on serving. The `losing` ones may have writes of their own."""
-    lost = f"any writes that exist only on {', '.join(losing)}" if losing else "no writes acknowledged by the cluster"
+    lost = f"any writes that exist only on {', '.join(losing)}" if losing else "none of the acknowledged writes"
     return [
-        ("Restores", f"all keys from the cluster running on {', '.join(kept)}"),
+        ("Restores", f"all keys, copied from the running {plural(len(kept), 'member')} {enumerated(kept)}"),
         ("Loses", lost),
     ]
 
@@ -307,7 +311,8 @@ def report_details(report: RecoverReport) -> list[str]:
 
 def recovered_rows(report: RecoverReport) -> list[tuple[str, object]]:
     """The first rows of a report."""
-    recovered = ("Recovered", f"{report.cluster_name} from {_title_in(report)}, {counted(report.keys, 'key')}")
+    keys = _keys_text(report.keys, report.source)
+    recovered = ("Recovered", f"{report.cluster_name} from {_title_in(report)} ({keys})")
     return [recovered, ("Keys", _PKI_RESTORED)] if report.pki is PkiAction.RESTORE else [recovered]
 
 
@@ -318,11 +323,12 @@ def _title_in(report: RecoverReport) -> str:
 def backup_rows(backups: Sequence[str], *, in_full: bool) -> list[tuple[str, object]]:
     """The row about the new backups, if there are any. Each is given as REPO@BACKUP."""
     repositories = dict.fromkeys(backup.partition("@")[0] for backup in backups)
-    return [("Backed up", ", ".join(backups) if in_full else f"to {', '.join(repositories)}")] if backups else []
+    destinations = f"to {plural(len(repositories), 'repository', 'repositories')} {enumerated(repositories)}"
+    return [("Backed up", ", ".join(backups) if in_full else destinations)] if backups else []
 
 
 def _kept_rows(kept: Sequence[str]) -> list[tuple[str, object]]:
-    return [("Old data", f"{', '.join(kept)} (delete it later)")] if kept else []
+    return [("Old data", f"kept as {', '.join(kept)}; delete it when you no longer need it")] if kept else []
 
 
 def reminders(lines: Sequence[str]) -> list[str]:

@@ -360,7 +360,7 @@ def _details(restored: RestoredPoint, state: State) -> list[tuple[str, object]]:
         )
     rows: list[tuple[str, object]] = [
         *state_rows(state, plan.facts, restored.rebuilt.keys),
-        ("Restored", f"{plan.target}, {_kind(plan.directory)}"),
+        ("Output", f"{plan.target} ({_kind(plan.directory)})"),
         ("SHA-256", restored.sha256),
         ("Verified", proven),
         *((("HashKV", restored.rebuilt.hash_kv),) if plan.is_of_history or restored.closed_gaps else ()),
@@ -368,7 +368,7 @@ def _details(restored: RestoredPoint, state: State) -> list[tuple[str, object]]:
     if restored.directory is not None:
         made = restored.directory
         rows.append(("Server", f"must report HashKV {made.hash} at revision {made.hash_revision}"))
-    return [*rows, ("Seconds", f"{restored.seconds:.1f}")]
+    return [*rows, ("Duration", f"{restored.seconds:.1f} s" if restored.seconds >= 0.1 else "less than 0.1 s")]
 
 
 def _notes(restored: RestoredPoint, *, in_full: bool) -> Iterator[str]:
