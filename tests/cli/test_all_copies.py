@@ -183,7 +183,7 @@ def test_a_copy_that_is_away_is_named_and_the_printed_commands_make_up_for_it(si
     assert [one["repositories"] for one in site.json("hold list")] == [PLACES]
     listed = site.type("list")
     assert re.findall(r"near,\S+", listed) == ["near,far,files", "near,files"]
-    assert re.search(r"2 backups of etcd; near uses .*B, far .*B, files .*B", listed)
+    assert re.search(r"2 backups of cluster etcd .*\s+Storage used: .*B in near, .*B in far, .*B in files", listed)
     with site.without("near"):
         assert "far,files" in site.type("list", 8)
     site.type("backup")

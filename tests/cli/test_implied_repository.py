@@ -264,8 +264,8 @@ def test_each_command_that_is_printed_without_its_repository_finds_it() -> None:
 
 def test_a_result_names_the_copy_that_was_chosen_and_verify_names_the_others(host: Host) -> None:
     assert host.run("verify") == 0
-    assert "UTC in near: all data" in host.out
-    assert "far was not checked. To verify it, run `backstay verify far`." in host.out
+    assert "UTC in repository near: all data" in host.out
+    assert "Repository far was not checked. To verify it, run `backstay verify far`." in host.out
     assert host.json("verify", host.far)["not_read"] == ["near"]
     assert host.json("verify", "far")["not_read"] == []
     assert host.run("restore", "--to", "a.db") == 0

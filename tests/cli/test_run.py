@@ -202,7 +202,7 @@ def test_a_maintainer_measures_the_rto_and_status_says_level_date_and_engine(hos
     assert (proof["level"] in ("rebuilt", "drilled"), "backstay" in proof["engine"], bool(proof["time"])) == (True,) * 3
     assert lines_of(host.root / "m.prom", "backstay_measured_rto_seconds")
     text = host.say("status")
-    assert "; RPO 15 min" in text
+    assert "(RPO: 15 min)" in text
     assert text.startswith("OK: ")
     assert "by backstay" in host.say("status", "-v")
     (only,) = json.loads(host.say("status", "near", "-o", "json"))

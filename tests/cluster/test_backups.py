@@ -31,11 +31,11 @@ def test_a_snapshot_is_drilled_by_a_real_etcd_wherever_the_node_has_one(host: Ho
     def drill(*status: int) -> str:
         return host.type(README, "sudo backstay drill backup.db", status=status or (0,)).text
 
-    assert "passed: a real etcd" in drill(), "with the program of the running process"
+    assert "to a temporary etcd and verified" in drill(), "with the program of the running process"
 
     host.check(f"mv {ETCD_MANIFEST} .")
     host.until("! pgrep -x etcd")
-    assert "passed: a real etcd" in drill(), "with containerd's image"
+    assert "to a temporary etcd and verified" in drill(), "with containerd's image"
 
     host.check("systemctl stop kubelet; pkill -KILL '^kube-'")
     host.check("for image in $(ctr -n k8s.io images ls -q); do ctr -n k8s.io images rm --sync $image; done")
@@ -45,7 +45,7 @@ def test_a_snapshot_is_drilled_by_a_real_etcd_wherever_the_node_has_one(host: Ho
 
     host.check(f"systemctl start docker; docker load -i images/{ETCD_IMAGE.replace(':', '-')}.tar")
     assert f"{REGISTRY}/etcd" in host.check("docker images")
-    assert "passed: a real etcd" in drill(), "with docker's image"
+    assert "to a temporary etcd and verified" in drill(), "with docker's image"
 
 
 def test_the_timer_saves_drills_and_deletes(host: Host) -> None:

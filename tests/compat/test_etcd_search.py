@@ -227,7 +227,7 @@ def test_a_drill_uses_a_running_etcd(
 ) -> None:
     start_etcd(newest_peer)
     status, out = drill_on(tmp_path, capsys)
-    assert (status, "passed: a real etcd loaded" in out) == (0, True)
+    assert (status, "to a temporary etcd and verified" in out) == (0, True)
 
 
 def test_a_drill_uses_a_packed_image_without_writing_it_to_a_disk(
@@ -236,7 +236,7 @@ def test_a_drill_uses_a_packed_image_without_writing_it_to_a_disk(
     with_manifest(tmp_path)
     image_stores.containerd(tmp_path, {OWN: [BASE, {ETCD: newest_peer.etcd.read_bytes()}]}, is_unpacked=False)
     status, out = drill_on(tmp_path, capsys)
-    assert (status, "passed: a real etcd loaded" in out) == (0, True)
+    assert (status, "to a temporary etcd and verified" in out) == (0, True)
 
 
 def test_a_drill_without_an_etcd_has_not_passed_and_says_how_to_get_one(

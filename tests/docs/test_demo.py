@@ -65,7 +65,7 @@ def test_in_a_terminal_the_link_leads_to_the_deleted_namespace(tmp_path: Path, e
             assert "This occurred between" not in page, "etcd's history has the exact time"
             assert "INCOMPLETE" not in seen
             is_embedded = shutil.which("etcd", path=os.defpath) is None
-            assert ("Drill passed: backstay's embedded server" in seen) == is_embedded
+            assert ("to backstay's embedded server and verified" in " ".join(seen.split())) == is_embedded
             overview = text_of(browser.open(link.partition("/changes")[0]).read().decode())
             assert "extra backup" not in overview and overview.count("The latest backup") <= 1
             assert "--page" not in page, "the commands on the page have no such option"
@@ -107,7 +107,8 @@ def test_without_a_terminal_it_ends_by_itself(tmp_path: Path, environment: dict[
 def test_with_an_etcd_on_the_path_the_drill_starts_it(tmp_path: Path, environment: dict[str, str]) -> None:
     environment["PATH"] = str(peers.newest().etcd.parent)
     done = subprocess.run([*DEMO, "-q"], env=environment, capture_output=True, text=True, check=True)
-    assert done.stdout.partition("$ backstay drill\n")[2].startswith("Drill passed: a real etcd"), done.stdout
+    verdict = " ".join(done.stdout.partition("$ backstay drill\n")[2].partition("\n\n")[0].split())
+    assert verdict.startswith("Drill passed: restored") and "to a temporary etcd" in verdict, done.stdout
     assert list(tmp_path.iterdir()) == []
 
 

@@ -147,7 +147,7 @@ class Host:
 def _stable(text: str) -> str:
     text = _RANDOM.sub(lambda found: _DIGITS[: len(found[0])], text)
     text = re.sub(r"(?<=HASH )(?!and\b)\w+", _DIGITS[:8], text)
-    text = re.sub(r"near uses [^;]+", "near uses #, far #", text)  # their units may differ too
+    text = re.sub(r"(?<=Storage used: ).+ in near, .+ in far", "# in near, # in far", text)  # the units vary too
     return _SIZE.sub(lambda found: re.sub(r"\d", "#", found[0]), text)
 
 
@@ -296,7 +296,9 @@ def demo(directory: Path) -> Iterator[tuple[str, str]]:
     assert status == 0, said
     said = re.sub(r"(?<=restored until )[^.]+|(?<=last archived ).+(?= ago)|(?<=objects\), ).+ UTC", "#", said)
     said = re.sub(
-        r"(?s)(?<=loaded the backup from).+?returned\s+all\s+data\s+\(.+?\)", " #\n  and returned all data (#)", said
+        r"(?s)(?<=Drill passed: restored the backup from).+?to\s+backstay's\s+embedded\s+server.+?\ss\.",
+        " # to backstay's embedded server and\n  verified all # keys in #.",
+        said,
     )
     yield "demo", "$ backstay demo --no-console\n" + _SECONDS.sub("#", _CLOCK.sub("#", _stable(said)))
     (directory / "backup.db").write_bytes(read_snapshot("before"))

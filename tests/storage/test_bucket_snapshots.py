@@ -112,7 +112,7 @@ def test_every_command_that_reads_a_snapshot_reads_it_from_a_bucket(
     shell(
         "cluster", "up", "--from", address, "--etcd", newest_peer.etcd, "--directory", tmp_path / "cluster", "--dry-run"
     )
-    assert f"passed: a real etcd loaded s3://backups/{TALOS}" in shell(
+    assert f"passed: restored s3://backups/{TALOS} to a temporary etcd" in shell(
         "drill", address, "--etcd", newest_peer.etcd
     )
     shell("init", tmp_path / "repo", "--plaintext")

@@ -109,7 +109,9 @@ def test_no_job_of_the_second_week_fails_or_sends_an_alert(
 
         assert "Saved to near and far: 2 keys" in person.type("backup --tag before-upgrade --hold")
         said = person.type("list")
-        assert re.search(r"near, far +before-upgrade", said) and re.search(r"near uses .*B, far .*B", said)
+        assert re.search(r"near, far +before-upgrade", said) and re.search(
+            r"Storage used: .*B in near, .*B in far", said
+        )
         assert max(map(len, said.splitlines())) <= COLUMNS
 
         said = person.type(f"delete {leaked}", "y\n")

@@ -74,8 +74,8 @@ class Why(Enum):
 
 _DESCRIPTIONS = {
     Why.FIRST: "no backup exists yet",
-    Why.INTERVAL: "the tier's backup interval",
-    Why.SCHEDULE: "the tier's schedule",
+    Why.INTERVAL: "periodic backup",
+    Why.SCHEDULE: "scheduled backup",
     Why.RPO: "needed to meet the RPO",
     Why.RETRY: "the last run failed",
     Why.CLOCK: "all backups are dated in the future",

@@ -13,6 +13,13 @@ OTHER_SYSTEM = "a copy on another storage system"
 OTHER_SITE = "a copy at another site"
 OBJECT_STORE = "a copy in an object store"
 PLAIN_COPY = "a plain copy, readable without backstay"
+_PLACES = {
+    SECOND_COPY: "in a second repository",
+    OTHER_SYSTEM: "on a second storage system",
+    OTHER_SITE: "at another site",
+    OBJECT_STORE: "in object storage",
+    PLAIN_COPY: "in a plain snapshot file that can be restored without backstay",
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,3 +42,9 @@ def missing(site: str, copies: Sequence[CopyStorage]) -> tuple[str, ...]:
         PLAIN_COPY: any(copy.plain for copy in copies),
     }
     return tuple(what for what, there in wanted.items() if not there)
+
+
+def describe_missing(requirements: Sequence[str]) -> str:
+    """Describe a non-empty result of `missing` in one clause."""
+    *others, last = (_PLACES[requirement] for requirement in requirements)
+    return f"there is no up-to-date backup {' or '.join(filter(None, (', '.join(others), last)))}"

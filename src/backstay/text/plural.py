@@ -13,6 +13,12 @@ def counted(count: int, one: str, several: str = "") -> str:
     return f"{count} {plural(count, one, several)}"
 
 
+def named_repositories(names: Iterable[str]) -> str:
+    """Name repositories in a sentence, such as `repository far` or `repositories near and far`."""
+    listed = list(names)
+    return f"{plural(len(listed), 'repository', 'repositories')} {enumerated(listed)}"
+
+
 def enumerated(words: Iterable[str]) -> str:
     """Words in a sentence, such as `near, far and files`."""
     listed = list(words)

@@ -67,6 +67,11 @@ def duration_seconds(text: str) -> float:
     return seconds
 
 
+def took_text(length: timedelta) -> str:
+    """Format the time that an operation took. A time too short to measure is `<1 s` rather than `0 s`."""
+    return "<1 s" if length < timedelta(milliseconds=100) else span_text(length)
+
+
 def span_text(length: timedelta, *, units: int = 2) -> str:
     """A duration for people, rounded down to its largest `units`: `0.4 s`, `12 min 30 s`, `24 h`, `9 days 14 h`.
 

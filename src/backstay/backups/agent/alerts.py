@@ -78,7 +78,8 @@ PROMISES = Topic(
     failing="Backups of {} do not meet the requirements in backstay.toml",
     ok="Backups of {} meet the configured requirements again",
     left_to_others=REMIND_AFTER,
-    ok_text="Resolved on {}: the last backup has all required object locks, recipients and files.\n",
+    ok_text="Resolved on {}: the last backup meets the Object Lock requirements, is encrypted to all required "
+    "recipients and includes all required files.\n",
 )
 HOSTS = Topic(
     name="BackstayHostMissing",

@@ -27,14 +27,15 @@ from backstay.repository.notes.verification_results import DRILLED
 from backstay.repository.record.entries import JOINED, OK, ROLLED_BACK, Kind, Promise
 from backstay.text.plural import counted
 from backstay.text.times import moment_text
-from backstay.text.values import span_text
+from backstay.text.values import span_text, took_text
 
 _OF_RETENTION = frozenset(
     kind.code for kind in (DELETION_OVERDUE, DELETION_REFUSED, POINTS_DISPUTED, POINTS_VANISHED, RETENTION_WAITS)
 )
 _OF_DRILLS = frozenset((DRILL_OVERDUE.code, RTO_UNMEASURED.code))
 _NOUNS = {
-    EventKind.GAP: ("gap", "gaps"),
+    EventKind.GAP: ("RPO violation", "RPO violations"),
+    EventKind.REPOSITORY_GAP: ("backup gap in one repository", "backup gaps in individual repositories"),
     EventKind.BREAK: ("data loss incident", "data loss incidents"),
     EventKind.RECOVERY: ("recovery", "recoveries"),
     EventKind.FAILED_DRILL: ("failed drill", "failed drills"),
@@ -60,6 +61,19 @@ class Outcome(Enum):
     PARTLY_UNKNOWN = "partly unknown"
     UNKNOWN = "unknown"
 
+    @property
+    def text(self) -> str:
+        """The outcome for display. JSON output contains the value instead."""
+        return _OUTCOME_TEXTS[self]
+
+
+_OUTCOME_TEXTS = {
+    Outcome.KEPT: "met",
+    Outcome.MISSED: "not met",
+    Outcome.PARTLY_UNKNOWN: "insufficient data",
+    Outcome.UNKNOWN: "unknown",
+}
+
 
 class Objective(NamedTuple):
     """One promise, and what has happened."""
@@ -80,15 +94,15 @@ def period_text(report: Report) -> str:
 
 
 def incidents_text(report: Report) -> str:
-    """What went wrong in the period, such as `1 gap, 2 failed drills`, and how much of it is unknown."""
+    """What went wrong in the period, such as `1 RPO violation, 2 failed drills`, and how much of it is unknown."""
     if not report.entries and not report.incidents:
-        return "unknown because no records exist"
+        return "no records available"
     counts = Counter(dict.fromkeys((*_NOUNS.values(), _SUSPICIONS), 0))
     for event in report.incidents:
-        kind = EventKind.GAP if event.kind is EventKind.REPOSITORY_GAP else event.kind
+        kind = event.kind
         counts[_SUSPICIONS if _is_suspicion(event) else _NOUNS[kind]] += event.count if kind in _COUNTED else 1
     text = ", ".join(counted(count, *nouns) for nouns, count in counts.items() if count) or "no incidents"
-    return f"{text}; no data for {_length(report.unknown)}" if report.unknown else text
+    return f"{text}; no records for {_length(report.unknown)}" if report.unknown else text
 
 
 def present_text(report: Report) -> str:
@@ -98,17 +112,18 @@ def present_text(report: Report) -> str:
 
 
 def overall_text(reports: Sequence[Report]) -> str:
-    """The first sentence about several clusters, without a full stop."""
+    """The opening sentences about several clusters, without the final full stop."""
     now = headline_of([report.status for report in reports])
     troubled = sum(bool(report.incidents) for report in reports)
-    return f"{now} now; {troubled or 'none'} of the clusters had a recorded incident {period_text(reports[0])}"
+    past = f"{counted(troubled, 'cluster')} had an incident" if troubled else "No incidents were recorded"
+    return f"{now}. {past} {period_text(reports[0])}"
 
 
 def caveats(report: Report) -> Iterator[str]:
     """What the report could not read, as sentences."""
     for copy in report.status.copies:
         if copy.failure is not None:
-            yield f"{copy.name} cannot be read, so its backups are not counted: {copy.failure}."
+            yield f"Repository {copy.name} cannot be read, so its backups are not counted: {copy.failure}."
     for name, lost in report.lost.items():
         yield f"The audit record in {name} is incomplete: {counted(lost, 'file is', 'files are')} missing or corrupt."
     if unread := _unread(report):
@@ -168,7 +183,7 @@ def event_text(event: Event, report: Report) -> str:
             why = f"{counted(event.count, 'attempt')} failed: {reasons}" if event.count else "no attempts were recorded"
             return f"no backup{where} for {length}{' (ongoing)' if event.end == report.until else ''}; {why}"
         case EventKind.UNKNOWN:
-            return f"unknown: records are incomplete for {length}"
+            return f"no complete records for this period ({length})"
         case EventKind.FAILED_BACKUP:
             return f"{counted(event.count, 'backup attempt')} failed{where}: {reasons}"
         case EventKind.FAILED_DRILL:
@@ -274,7 +289,7 @@ def _rto_text(report: Report) -> str:
     if not passed:
         return f"{counted(failed, 'drill')} failed" if failed else "no drills recorded"
     slowest = timedelta(milliseconds=max(entry.milliseconds or 0 for entry in passed))
-    parts = [f"{counted(len(passed), 'drill')} passed, taking at most {span_text(slowest)}"]
+    parts = [f"{counted(len(passed), 'drill')} passed (longest: {took_text(slowest)})"]
     if without_etcd := sum(entry.level != DRILLED for entry in passed):
         parts.append(f"{without_etcd} ran without starting etcd")
     return "; ".join((*parts, *([f"{failed} failed"] if failed else ())))
@@ -282,7 +297,8 @@ def _rto_text(report: Report) -> str:
 
 def _copies_text(report: Report) -> str:
     counts = Counter(entry.repository for entry in report.succeeded(Kind.BACKUP))
-    return "backups: " + _by_repository(counts, [name for name in report.repositories if name not in _unread(report)])
+    names = [name for name in report.repositories if name not in _unread(report)]
+    return ", ".join(f"{counted(counts[name], 'backup')} in {name}" for name in names) or "no backups recorded"
 
 
 def _retention_text(report: Report) -> str:

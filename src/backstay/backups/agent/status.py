@@ -51,7 +51,7 @@ from backstay.findings.backups import (
     VERIFICATION_OLD,
 )
 from backstay.findings.repositories import NAME_SHARED
-from backstay.policy.three_two_one import missing
+from backstay.policy.three_two_one import describe_missing, missing
 from backstay.repository.notes.silence import Silence, newest_silence
 from backstay.repository.record.entries import OK, RETIRED, STALE, Entry, Kind
 from backstay.text.values import span_text
@@ -431,7 +431,7 @@ def _copies_missing(status: ClusterStatus, promised: Promised) -> list[Finding]:
     if len(status.copies) < ENOUGH_COPIES:  # backstay.toml promises no second one
         return [_as_note_if(COPIES_MISSING.at(status.cluster, "only one repository is configured"), is_advice=True)]
     is_safe = sum(_keeps_up(copy, promised, status.newest) for copy in status.copies) >= ENOUGH_COPIES
-    evidence = f"missing: {'; '.join(status.missing)}" if is_safe else "fewer than two repositories are up to date"
+    evidence = describe_missing(status.missing) if is_safe else "fewer than two repositories are up to date"
     return [_as_note_if(COPIES_MISSING.at(status.cluster, evidence), is_advice=is_safe)]
 
 

@@ -124,7 +124,7 @@ def summary(status: ClusterStatus) -> str:
     if copy is not None and copy.failure is not None and worst.code != COPY_TAMPERED.code:
         is_absent = isinstance(copy.failure, errors.RepositoryMissing | errors.StorageAbsent)
         question = f": is {copy.location} mounted?" if is_absent and copy.location.startswith("/") else ""
-        return f"{copy.name} is unreachable{question}"
+        return f"repository {copy.name} is unreachable{question}"
     return trouble_phrase(worst.code, worst.subject) or worst.sentence
 
 

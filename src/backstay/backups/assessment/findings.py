@@ -4,7 +4,7 @@ from backstay.errors.findings import Finding
 from backstay.errors.suggest import advice
 from backstay.findings.backup_contents import BACKUP_INCOMPLETE, BACKUP_UNREADABLE, SNAPSHOT_STALE
 from backstay.formats.assessment import Answer, Assessment
-from backstay.text.plural import plural
+from backstay.text.plural import enumerated, plural
 
 
 def findings_of(assessment: Assessment, subject: str) -> tuple[Finding, ...]:
@@ -25,20 +25,24 @@ def findings_of(assessment: Assessment, subject: str) -> tuple[Finding, ...]:
 
 
 def describe(assessment: Assessment, secrets: int = 0) -> str:
-    """One sentence about what was found, without a full stop. `secrets` is the number of decrypted Secrets, if it is known."""
+    """Describe the backup in a phrase without a subject. `secrets` is the number of decrypted Secrets, if it is known."""
     if set(assessment) == {Answer.UNKNOWN}:
         return "keys and certificates not checked"
-    current = {Answer.YES: "up to date when taken", Answer.NO: "may be missing recent writes"}
+    current = {Answer.YES: "captured the latest writes", Answer.NO: "may be missing recent writes"}
     readable = {
-        Answer.YES: "data readable",
-        Answer.NO: "some values cannot be decrypted",
+        Answer.YES: "is readable",
+        Answer.NO: "contains values that cannot be decrypted",
         Answer.ELSEWHERE: "requires an externally stored encryption key",
     }
     if secrets:
-        readable[Answer.YES] = f"{secrets} {plural(secrets, 'Secret', 'Secrets')} decrypted"
+        readable[Answer.YES] = f"is readable ({secrets} {plural(secrets, 'Secret', 'Secrets')} decrypted)"
     complete = {
         Answer.YES: "includes certificates and configuration",
-        Answer.NO: "a required file is missing",
+        Answer.NO: "is missing a required file",
         Answer.ELSEWHERE: "does not include the Kubernetes CA and service account signing key",
     }
-    return "; ".join(filter(None, map(dict.get, (current, readable, complete), assessment, strict=True)))
+    checks = zip((current, readable, complete), assessment, strict=True)
+    phrases = {texts[answer]: answer for texts, answer in checks if answer in texts}
+    passed = enumerated(phrase for phrase, answer in phrases.items() if answer is Answer.YES)
+    caveats = enumerated(phrase for phrase, answer in phrases.items() if answer is not Answer.YES)
+    return ", but ".join(filter(None, (passed, caveats)))

@@ -47,6 +47,8 @@ _DAMAGE = (errors.ObjectDamaged, errors.ObjectMissing, errors.ChainBroken, error
 UNREADABLE = (*_DAMAGE, errors.KeyUnavailable, errors.PointUnproven, errors.FormatInvalid)
 """The errors with which a `VerifyingReader` can end, and that a level explains."""
 
+_FILE_MISSING = "this backup file is missing from the repository"
+
 
 @dataclass(frozen=True, slots=True)
 class PointVerification:
@@ -154,7 +156,8 @@ class PointVerifier:
         parts: list[RunReference | SlotReference] = [*manifest.runs, *needed_slots(self._repository, manifest)]
         return [
             RUN_MISSING.at(
-                part.name, "does not exist" if size is None else f"is {size} bytes instead of {part.size} bytes"
+                part.name,
+                _FILE_MISSING if size is None else f"the file size is {size} bytes instead of {part.size} bytes",
             )
             for part in parts
             if (size := self.listed.get(part.name)) != part.size
@@ -176,7 +179,7 @@ class PointVerifier:
         if sha256 == expected_sha256(self._repository, file) or is_accepted_loss(self._repository, file):
             return None
         if sha256 is None:
-            return RUN_MISSING.at(file.name, "does not exist")
+            return RUN_MISSING.at(file.name, _FILE_MISSING)
         return RUN_CHANGED.at(file.name, f"its SHA-256 checksum is {sha256}")
 
     def _check_authentic(self, manifest: Manifest) -> list[Finding]:

@@ -44,7 +44,7 @@ from backstay.runtime.clock import SystemClock
 from backstay.snapshot.verification_level import Level
 from backstay.telemetry import Progress
 from backstay.text.plural import counted
-from backstay.text.values import span_text
+from backstay.text.values import took_text
 
 _STORED = "the result was signed by this host and stored in the repository"
 
@@ -65,7 +65,7 @@ _STORED = "the result was signed by this host and stored in the repository"
     "--at",
     default="",
     metavar="BACKUP",
-    help="The backup to test in a repository or directory, such as yesterday. Default: the latest.",
+    help="Which backup to test, for example `yesterday`, if the source is a repository or directory. Default: the latest.",
 )
 @click.option("--cluster", default="", metavar="NAME", help="Use only backups of this cluster.")
 @click.option(
@@ -221,6 +221,8 @@ def as_text(report: DrillReport, what: str, *, in_full: bool) -> str:
     what = report.source if in_full else what
     differing = ", ".join(comparison.what for comparison in report.comparisons if not comparison.agrees)
     why = "etcd was not queried for the data" if report.server else "etcd was not started"
+    took = took_text(timedelta(seconds=report.seconds))
+    figures = f" ({counted(report.keys, 'key')}, {took})"
     verdict = f"INCOMPLETE: {what} was restored and verified, but {why}"
     if report.passed is False:
         verdict = f"FAILED: the data restored from {what} differs from what was saved: {differing}"
@@ -231,8 +233,9 @@ def as_text(report: DrillReport, what: str, *, in_full: bool) -> str:
             f"passed: {what} was restored to a {report.members}-member cluster, and every member returned all data"
         )
     elif report.level == DRILLED:
-        server = EMBEDDED_SERVER if report.server.startswith(EMBEDDED_SERVER) else "a real etcd"
-        verdict = f"passed: {server} loaded {what} and returned all data"
+        server = EMBEDDED_SERVER if report.server.startswith(EMBEDDED_SERVER) else "a temporary etcd"
+        keys = f"all {report.keys} keys" if report.keys > 1 else "its data"
+        verdict, figures = f"passed: restored {what} to {server} and verified {keys}", f" in {took}"
     raised = " (restoring Kubernetes data bumps the revision by 1,000,000,000)" if report.resources else ""
     result = pairs(
         [
@@ -263,5 +266,5 @@ def as_text(report: DrillReport, what: str, *, in_full: bool) -> str:
         parts.append(compared)
     parts += [paragraph(f"Note: {printable(note)}") for note in report.notes if in_full or note != _STORED]
     if report.passed is not False and report.level == DRILLED:
-        verdict = f"Drill {verdict} ({counted(report.keys, 'key')}, {span_text(timedelta(seconds=report.seconds))})"
+        verdict = f"Drill {verdict}{figures}"
     return "\n\n".join([*parts, result if in_full else paragraph(printable(f"{verdict}."))])

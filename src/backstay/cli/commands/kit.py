@@ -123,7 +123,7 @@ def _as_text(kit: Kit, promise: Promise | None, findings: tuple[Finding, ...]) -
             "Control-plane files",
             ", ".join(sorted(kit.kinds)) or ("none" if kit.facts is not None else "unknown without a private key"),
         ),
-        ("Checked", describe(kit.point.assessment)),
+        ("This backup", describe(kit.point.assessment)),
         ("Values", _values(kit)),
         ("etcd", kit.release or "unknown version"),
     ]

@@ -206,7 +206,7 @@ def _as_text(backups: Sequence[Backup], listings: Mapping[str, _Listing], with_c
         has_one_cluster = len({backup.first.cluster for backup in backups}) == 1
         optional = (*(("CLUSTER",) if has_one_cluster else ()), "REVISION", "SIZE", "KEYS")
         table = columns(header, cells, aligns=aligns, optional=optional)
-        table += "\n" + paragraph(printable(_summary(backups, listings) + _legend(backups)))
+        table = "\n".join([table, *(paragraph(printable(line)) for line in _summary(backups, listings))])
     else:
         table = columns(header, cells)
     return "\n\n".join([table, *(spans_table(listing.spans) for listing in listings.values() if listing.spans)])
@@ -238,17 +238,14 @@ def _checked(backup: Backup) -> Cell:
     return cell._replace(short=f"FAILED in {', '.join(failed)}") if 0 < len(failed) < len(backup.copies) else cell
 
 
-def _summary(backups: Sequence[Backup], listings: Mapping[str, _Listing]) -> str:
+def _summary(backups: Sequence[Backup], listings: Mapping[str, _Listing]) -> list[str]:
     cluster, *others = dict.fromkeys(backup.first.cluster for backup in backups)
-    whose = counted(len(others) + 1, "cluster") if others else cluster
-    (name, size), *more = ((name, size_text(listing.size or 0)) for name, listing in listings.items())
-    room = ", ".join([f"{name} uses {size}", *map(" ".join, more)])
-    return f"{counted(len(backups), 'backup')} of {whose}; {room}"
-
-
-def _legend(backups: Sequence[Backup]) -> str:
-    is_sealed = any(backup.first.manifest is not None and backup.first.facts is None for backup in backups)
-    return f"; {ZONE_NOTE}" + ('; "-" needs --identity' if is_sealed else "")
+    whose = counted(len(others) + 1, "cluster") if others else f"cluster {cluster}"
+    used = ", ".join(f"{size_text(listing.size or 0)} in {name}" for name, listing in listings.items())
+    lines = [f"{counted(len(backups), 'backup')} of {whose} ({ZONE_NOTE}).", f"Storage used: {used}."]
+    if any(backup.first.manifest is not None and backup.first.facts is None for backup in backups):
+        lines.append('Values shown as "-" are encrypted. To see them, add --identity FILE.')
+    return lines
 
 
 # --- the archive ---

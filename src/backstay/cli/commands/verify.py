@@ -16,7 +16,7 @@ from backstay.backups.restore.verify_archive import archive_findings
 from backstay.cli.options.backup_arguments import implied_repository
 from backstay.cli.options.repository import RepositoryCall, at_option, cluster_option, repository_command
 from backstay.cli.options.shared import switch_option
-from backstay.cli.output.backups import say_other_clusters
+from backstay.cli.output.backups import level_text, say_other_clusters
 from backstay.cli.output.findings import findings_plain, findings_table
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.line_wrap import wrapped_lines
@@ -225,7 +225,7 @@ def _other_copies(named: Named, verified: RepositoryVerification) -> list[Reposi
 def _unread_text(entry: RepositoryEntry) -> str:
     if entry.form is Form.PLAIN:
         return f"The plain files in {entry.name} were not verified."
-    return f"{entry.name} was not checked. To verify it, run `{suggest(OWN, 'backstay verify {}', entry.name)}`."
+    return f"Repository {entry.name} was not checked. To verify it, run `{suggest(OWN, 'backstay verify {}', entry.name)}`."
 
 
 def _is_local_source(location: str) -> bool:
@@ -286,11 +286,23 @@ def as_text(verified: RepositoryVerification, wanted: str, reporting: Reporting,
         found = tuple(filter(_adds_to_verdict, found))
         points = tuple(point for point in points if len(points) > 1 and any(map(_adds_to_verdict, point.findings)))
     rows = [
-        (point.manifest.id, time_cell(point.manifest.time), point.manifest.cluster, point.level) for point in points
+        (
+            point.manifest.id,
+            time_cell(point.manifest.time),
+            point.manifest.cluster,
+            _result(point.level, point.findings),
+        )
+        for point in points
     ]
-    header = ("ID", Cell("TIME", "TIME (UTC)"), "CLUSTER", "REACHED")
+    header = ("ID", Cell("TIME", "TIME (UTC)"), "CLUSTER", Cell("REACHED", "RESULT"))
     table = columns(header, rows, optional=("CLUSTER",)) if rows else ""
     return "\n\n".join(filter(None, (table, findings_table(found), wrapped_lines(_verdict(verified, wanted, place)))))
+
+
+def _result(level: str, findings: Sequence[Finding]) -> Cell:
+    if worst(findings) is Severity.ERROR:
+        return Cell(level, "FAILED")
+    return Cell(level, level_text(level) if level in _PROVEN else "not verified")
 
 
 def _adds_to_verdict(finding: Finding) -> bool:
@@ -301,7 +313,7 @@ def _verdict(verified: RepositoryVerification, wanted: str, place: str) -> str:
     points = verified.points
     which = f"the backup from {moment(points[0].manifest.time)}" if len(points) == 1 else counted(len(points), "backup")
     if place:
-        which += f" in {place}"
+        which += f" in repository {place}"
 
     def part_of_them(count: int) -> str:
         return which if count == len(points) else f"{count} of {which}"
@@ -315,7 +327,8 @@ def _verdict(verified: RepositoryVerification, wanted: str, place: str) -> str:
     reached = min((point.level for point in points), key=rank)
     proven = _PROVEN.get(reached, "no verification level was reached")
     if sealed := sum(any(finding.code == POINT_SEALED.code for finding in point.findings) for point in points):
-        return f"INCOMPLETE: none of the given keys can decrypt {part_of_them(sealed)}; {proven}.\nNEXT: {POINT_SEALED.remedy}"
+        done = "The checksums of the encrypted data match" if reached == str(Level.INTACT) else proven.capitalize()
+        return f"INCOMPLETE: no available private key can decrypt {part_of_them(sealed)}. {done}.\nNEXT: {POINT_SEALED.remedy}"
     if rank(reached) < rank(wanted):
         return f"INCOMPLETE: some checks could not be run on {which}; {proven}."
     return f"No errors in {which}: {proven}."

@@ -15,7 +15,7 @@ from backstay.backups.agent.report_summary import (
     period_text,
     present_text,
 )
-from backstay.cli.output.line_wrap import paragraph
+from backstay.cli.output.line_wrap import is_screen, paragraph
 from backstay.cli.output.status import details_hint
 from backstay.cli.output.tables import Cell, columns, pairs, printable
 from backstay.cli.output.times import time_cell
@@ -25,7 +25,8 @@ def report_text(reports: Sequence[Report], *, verbose: bool) -> str:
     """One cluster in full, or one line for each of several. With `verbose`, all in full, and with every entry."""
     if len(reports) > 1 and not verbose:
         rows = [(report.status.label, present_text(report), incidents_text(report)) for report in reports]
-        table = columns(("CLUSTER", "NOW", period_text(reports[0]).removeprefix("in ").upper()), rows)
+        period = period_text(reports[0]).removeprefix("in ").upper()
+        table = columns(("CLUSTER", Cell("NOW", "STATUS"), Cell(period, period.removeprefix("THE "))), rows)
         hint = details_hint([report.status for report in reports])
         return f"{paragraph(f'{overall_text(reports)}.')}\n\n{table}\n\n{hint}"
     return "\n\n".join(_cluster_text(report, verbose=verbose) for report in reports) or "No backups yet."
@@ -35,14 +36,10 @@ def _cluster_text(report: Report, *, verbose: bool) -> str:
     codes = "".join(f" [{code}]" for code in dict.fromkeys(trouble.code for trouble in report.status.troubles))
     sentences = (
         f"{report.status.label} {period_text(report)}: {incidents_text(report)}.",
-        f"Now: {present_text(report)}{codes}.",
+        f"Current status: {present_text(report)}{codes}.",
         *caveats(report),
     )
-    promises = [
-        (name, f"{outcome.value}; {happened} (objective: {promised})" if report.promise is not None else happened)
-        for name, promised, outcome, happened in objectives(report)
-    ]
-    parts = ["\n".join(paragraph(printable(sentence)) for sentence in sentences), pairs(promises)]
+    parts = ["\n".join(paragraph(printable(sentence)) for sentence in sentences), _objectives_text(report)]
     if report.events:
         header = (Cell("FROM", "FROM (UTC)"), "TO", "EVENT")
         parts.append(columns(header, [_event_row(event, report) for event in report.events]))
@@ -56,11 +53,29 @@ def _cluster_text(report: Report, *, verbose: bool) -> str:
     return "\n\n".join(parts)
 
 
+def _objectives_text(report: Report) -> str:
+    rows = objectives(report)
+    if report.promise is None:
+        return pairs([(row.name, row.happened) for row in rows])
+    if is_screen():
+        cells = [(row.name, row.promised, row.outcome.text, row.happened) for row in rows]
+        return columns(("OBJECTIVE", "TARGET", "RESULT", "DETAILS"), cells)
+    return pairs([(row.name, f"{row.outcome.text}; {row.happened} (objective: {row.promised})") for row in rows])
+
+
 def _audit_parts(report: Report) -> Iterator[str]:
     if report.readers:
-        header = ("READER", "ROLE", Cell("FROM", "FROM (UTC)"), "UNTIL", "IN", "KEY")
+        header = (
+            Cell("READER", "NAME"),
+            Cell("ROLE", "TYPE"),
+            Cell("FROM", "FROM (UTC)"),
+            "UNTIL",
+            Cell("IN", "REPOSITORIES"),
+            Cell("KEY", "KEY ID"),
+        )
         rows = list(map(_reader_row, report.readers))
-        yield columns(header, rows, optional=("KEY",))
+        title = "Who had access to the backups:\n" if is_screen() else ""
+        yield title + columns(header, rows, optional=("KEY ID",))
     if report.actions:
         done = [(time_cell(action.time), action.actor, action_text(action)) for action in report.actions]
         yield columns((Cell("TIME", "TIME (UTC)"), "BY", "ACTION"), done)

@@ -1,6 +1,7 @@
 """The text of `backstay status`: the verdict first, then the facts, on one screen."""
 
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from datetime import timedelta
 
 from backstay import errors
@@ -30,9 +31,9 @@ from backstay.errors.timeouts import is_timeout
 from backstay.findings.backups import ATTEMPT_FAILED, AUTH_UNSAVED, KEYS_ON_HOST, TIMER_REMOVED, TIMER_SLOW
 from backstay.history.events import Event, joined, one_per_event
 from backstay.repository.notes.verification_results import DRILLED
-from backstay.text.plural import counted, enumerated
+from backstay.text.plural import counted, enumerated, named_repositories
 from backstay.text.times import age_text
-from backstay.text.values import span_text
+from backstay.text.values import span_text, took_text
 lazy from backstay.cli.output.backups import level_text
 lazy from backstay.cli.output.events import event_text
 
@@ -46,7 +47,7 @@ def status_text(clusters: Sequence[ClusterStatus], *, verbose: bool) -> str:
     if len(ordered) > 1 and not verbose:
         of_etcd = (f"{cluster.label}: {line}" for cluster in ordered for line in list(_etcd_lines(cluster))[:1])
         silent = [cluster.label for cluster in ordered if cluster.has_alert is False and cluster.retired is None]
-        of_alerts = [f"{counted(len(silent), 'cluster')}: {NO_ALERT}"] if silent else []
+        of_alerts = [_no_alerting_text(len(silent))] if silent else []
         of_alerts += dict.fromkeys(line for cluster in ordered for line in _undelivered_lines(cluster))
         lines = (*of_etcd, *largest_deletions(ordered), *of_alerts)
         return "\n\n".join((_overview(ordered), *(paragraph(printable(line)) for line in lines)))
@@ -61,6 +62,10 @@ def details_hint(clusters: Sequence[ClusterStatus]) -> str:
         else "add --cluster NAME"
     )
     return f"For details about one cluster, {choice}."
+
+
+def _no_alerting_text(clusters: int) -> str:
+    return f"Alerting is not configured for {counted(clusters, 'cluster')}. Set `alert` in backstay.toml."
 
 
 def _label(problem: Finding) -> str:
@@ -112,7 +117,7 @@ def _cluster_text(cluster: ClusterStatus, *, verbose: bool) -> str:
         columns(_HEADER, [_row(copy, verbose=verbose) for copy in cluster.copies]),
     ]
     if verbose:
-        parts.append(findings_table(cluster.findings))
+        parts.append(findings_table(_spelled_out(finding, cluster) for finding in cluster.findings))
     elif hidden := problems[_PROBLEMS_SHOWN:]:
         parts.append(f"Use -v to show {counted(len(hidden), 'more problem')} and the next step for each.")
     elif _has_further_steps(problems):
@@ -120,6 +125,14 @@ def _cluster_text(cluster: ClusterStatus, *, verbose: bool) -> str:
     elif notes := len(cluster.findings) - len(cluster.troubles):
         parts.append(f"Use -v to show {counted(notes, 'recommendation')} for safer backups.")
     return "\n\n".join(filter(None, parts))
+
+
+def _spelled_out(finding: Finding, cluster: ClusterStatus) -> Finding:
+    """Turn the note about local keys, which contains only a location and file names, into a sentence for a terminal."""
+    if finding.code != KEYS_ON_HOST.code or finding.severity is not Severity.NOTE or not is_screen():
+        return finding
+    evidence = f"private keys are still stored {finding.subject} ({finding.evidence})"
+    return replace(finding, subject=cluster.label, evidence=evidence)
 
 
 def _verdicts(cluster: ClusterStatus, problems: Sequence[Finding | Event]) -> Sequence[str]:
@@ -211,7 +224,8 @@ def _facts(cluster: ClusterStatus) -> Iterator[tuple[str, object]]:
         yield "Private key", _key_use(encrypted)
     for note in (finding for finding in cluster.findings if finding.code == KEYS_ON_HOST.code):
         if note.severity is Severity.NOTE:
-            yield "Local keys", f"{note.evidence}; move off this host"
+            files = "these files" if ", " in note.evidence else "this file"
+            yield "Local keys", f"{note.evidence}; move {files} off this host"
     if store_keys := sorted({name for copy in cluster.copies if copy.state for name in copy.state.store_keys}):
         yield "Encryption", f"values are encrypted by `backstay serve`; restoring requires {' and '.join(store_keys)}"
     if cluster.promised is not None:
@@ -238,7 +252,7 @@ def _next_backup(cluster: ClusterStatus) -> str:
 
 def _kept_changes(cluster: ClusterStatus, kept: timedelta) -> Iterator[tuple[str, str]]:
     if cluster.archived is not None and _loss(cluster) is None:
-        yield "Changes", f"archived up to {moment(cluster.archived)}; retained for at least {span_text(kept)}"
+        yield "Changes", f"archived up to {moment(cluster.archived)} and retained for at least {span_text(kept)}"
     for why, names in pauses(cluster.kept_changes).items():
         yield "Paused", f"changes are not being archived to {enumerated(names)}: {why}"
 
@@ -255,19 +269,17 @@ def _at_risk(cluster: ClusterStatus) -> str:
     if cluster.has_corrupt_newest:
         if cluster.lost_now is None:
             return "all data, because no intact backup was found"
-        return f"the last {span_text(cluster.lost_now)} of changes, because the latest backup is corrupt"
+        return f"changes made in the last {span_text(cluster.lost_now)}, because the latest backup is corrupt"
     if cluster.lost_now is None:
         is_undated = any(copy.state is not None and copy.state.future for copy in cluster.copies)
         return f"unknown because no backup {'has a valid timestamp' if is_undated else 'was found'}"
-    limit = "" if cluster.rpo is None else f"; RPO {span_text(cluster.rpo)}"
+    limit = "" if cluster.rpo is None else f" (RPO: {span_text(cluster.rpo)})"
     if cluster.promised is not None and cluster.promised.changes_kept is not None:
         is_paused = bool(cluster.kept_changes) and all(report.paused for report in cluster.kept_changes.values())
-        limit = (
-            f"; {'archiving is paused' if is_paused else 'archived on each run'} (limit: {span_text(LONGEST_PAUSE)})"
-        )
+        limit = f" (maximum allowed: {span_text(LONGEST_PAUSE)}){'; archiving is paused' if is_paused else ''}"
     if cluster.auth_change is not None:
         limit = ", including a change to users or roles"
-    return f"the last {span_text(cluster.lost_now)} of changes{limit}"
+    return f"changes made in the last {span_text(cluster.lost_now)}{limit}"
 
 
 def _last_drill(cluster: ClusterStatus) -> str:
@@ -277,18 +289,18 @@ def _last_drill(cluster: ClusterStatus) -> str:
     if drill is None or drill.seconds is None:
         return "none yet"
     result = "passed" if drill.level == DRILLED else "file restored without starting etcd"
-    limit = "" if cluster.promised is None else f"; RTO {span_text(cluster.promised.rto)}"
-    return f"{result} on {day(drill.time)} in {span_text(timedelta(seconds=drill.seconds))}{limit}"
+    limit = "" if cluster.promised is None else f" (RTO: {span_text(cluster.promised.rto)})"
+    return f"{result} on {day(drill.time)} in {took_text(timedelta(seconds=drill.seconds))}{limit}"
 
 
 def _key_use(copies: Sequence[CopyStatus]) -> str:
     """Drills use the host's own key, so they do not show that anybody still has the secret key."""
     used = {copy.name: copy.state.key_used for copy in copies if copy.state and copy.state.key_used}
     if not used:
-        return f"not tested yet: `{suggest(OWN, 'backstay recipient test {} --identity -', copies[0].name)}`"
-    text = f"last decrypted a backup on {day(max(used.values()))}"
+        return f"not yet tested; run `{suggest(OWN, 'backstay recipient test {} --identity -', copies[0].name)}`"
+    text = f"last tested on {day(max(used.values()))}"
     untested = [copy.name for copy in copies if copy.name not in used]
-    return f"{text}; not tested yet with {', '.join(untested)}" if untested else text
+    return f"{text}; not yet tested with {named_repositories(untested)}" if untested else text
 
 
 def _row(copy: CopyStatus, *, verbose: bool) -> Sequence[object]:

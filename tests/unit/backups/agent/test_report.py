@@ -129,4 +129,7 @@ def test_a_backup_that_is_written_off_has_missed_the_retention() -> None:
 
 
 def test_the_headline_counts_all_gaps_as_one_number() -> None:
-    assert incidents_text(report_of(nights([0, 1, 3, 4, 5, 6, 7, 8, 9]), nights([0, 1, 3, 4, 5, 7, 8, 9]))) == "2 gaps"
+    assert (
+        incidents_text(report_of(nights([0, 1, 3, 4, 5, 6, 7, 8, 9]), nights([0, 1, 3, 4, 5, 7, 8, 9])))
+        == "1 RPO violation, 1 backup gap in one repository"
+    )

@@ -131,7 +131,7 @@ groups:
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.cluster }}{{ with $labels.config }} ({{ . }}){{ end }}: fewer than two repositories have been up to date for the last hour"
+          summary: "{{ $labels.cluster }}{{ with $labels.config }} ({{ . }}){{ end }}: backup redundancy has been degraded for 1 hour because fewer than two repositories are up to date"
           description: "Run `backstay status --cluster '{{ $labels.cluster }}'` to see which repositories are out of date."
           runbook_url: https://docs.example/backstay/guide/runbooks/#backstaytoofewcopies
       - alert: BackstayVerificationOld

@@ -15,7 +15,7 @@ from backstay.durable.os_errors import RoomRefusedError
 from backstay.errors import ExitStatus
 from backstay.errors.findings import Finding, Severity
 from backstay.errors.suggest import advice
-from backstay.text.plural import counted
+from backstay.text.plural import counted, named_repositories
 from backstay.text.values import size_text
 lazy from backstay.backups.agent.destination import NO_DRILL, OwnMaintenance
 lazy from backstay.backups.agent.maintainer import MaintenanceOutcome, MaintenanceReport
@@ -48,7 +48,7 @@ def show_result(call: Call, result: RunResult) -> None:
         if report.extra:
             text = f"{text}\n{_extra_text(report)}" if report.due else _extra_text(report)
         elif report.with_new_changes and not report.due:
-            text += f"\n  the latest changes were saved to {' and '.join(report.with_new_changes)}"
+            text += f"\n  the latest changes were archived to {named_repositories(report.with_new_changes)}"
     else:
         data = maintenance_plain(report)
         text = maintenance_text(report)
@@ -82,7 +82,7 @@ def plan_plain(plan: AgentPlan) -> dict[str, Plain]:
 def plan_text(plan: AgentPlan) -> str:
     """The plan of a run for people."""
     head = (
-        f"Would back up now to {', '.join(plan.due)}"
+        f"Would back up now to {named_repositories(plan.due)}"
         if plan.due
         else f"No backup is due before {moment(plan.next_start)}"
     )
@@ -95,7 +95,12 @@ def plan_text(plan: AgentPlan) -> str:
     rows = [(name, time_cell(next_run.start), next_run.why.description) for name, next_run in plan.plans.items()]
     problems = [f"{name} is unreachable: {problem}" for name, problem in plan.unreachable.items()]
     return "\n".join(
-        [head, "", columns(("REPOSITORY", Cell("DUE", "DUE (UTC)"), "WHY"), rows), *map(wrapped_lines, problems)]
+        [
+            head,
+            "",
+            columns(("REPOSITORY", Cell("DUE", "DUE (UTC)"), Cell("WHY", "REASON")), rows),
+            *map(wrapped_lines, problems),
+        ]
     )
 
 
