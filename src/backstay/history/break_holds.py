@@ -47,7 +47,7 @@ def unheld_findings(ledger: Ledger, host: LastBackups, place: str) -> list[Findi
     is_forgotten = memory.forgotten is not None
     if is_forgotten:
         previous = memory.later.id
-        why = BreakKind.REVERTED.value
+        why = BreakKind.REVERTED.description
     elif stored.outcome in (Outcome.BREAK, Outcome.REVERTED) and not ledger.holds_first:
         previous = stored.other
         why = f"backup {memory.later.id} detected a history break"
