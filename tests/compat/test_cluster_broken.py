@@ -41,7 +41,7 @@ def test_a_killed_member_restarts_and_an_emptied_member_joins_again(
         grown = replace(whole, origin=Origin.DIRECTORY, source=tmp_path / "store")
         with pytest.raises(BackstayError, match="existed before the cluster"):
             plan_empty(grown, "1")
-        assert "has no member 'elsewhere'" in cluster("kill", "elsewhere", status=2)
+        assert "has no member named 'elsewhere'" in cluster("kill", "elsewhere", status=2)
         assert cluster("empty", third.name, "--dry-run")["moved_to"] and third.has_data
         killed = cluster("kill", second.name)
         assert killed["serves"] and killed["next_step"] == f"backstay cluster up --directory {directory}"

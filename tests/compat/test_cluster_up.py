@@ -222,7 +222,7 @@ def test_a_store_with_users_grows_for_root_alone(cluster: Cluster, start_etcd: S
     for words in ("user add root:secret", "user grant-role root root", "auth enable"):
         etcd.etcdctl(*words.split())
     etcd.kill()
-    assert "only a user with the role root can add members" in cluster(
+    assert "only a user with the root role can add members" in cluster(
         "up", "--from", etcd.data_dir, "--etcd", release.etcd, "--yes", status=2
     )
     assert not directory.exists()

@@ -157,7 +157,9 @@ def test_the_host_that_made_the_backup_needs_no_private_key(day: Story) -> None:
     assert day.json("show")["revision"] == latest < day.json("keys", "--count")["revision"]
     assert served(day) == "noon"
     note = day.hosts.type("kube", "get", "configmaps", "-n", "shop").err
-    (at,) = re.findall(r"^reading near as of \d+ \w+ [\d:]+ UTC \(revision \d+\); `--at (\S+)` reads the backup", note)
+    (at,) = re.findall(
+        r"^reading near as of \d+ \w+ [\d:]+ UTC \(revision \d+\); to read the backup.* instead, use `--at (\S+)`", note
+    )
     said = day.hosts.type("kube", "get", "configmaps", "-n", "shop", "--at", at)
     assert (newest_in(said.out), said.err) == ("night", "")
 

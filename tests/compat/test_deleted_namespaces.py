@@ -219,7 +219,7 @@ def test_a_namespace_that_was_emptied_first_is_listed_with_its_objects(hosts: Ti
     hosts.timer()
     cluster.compact()
     (notice,) = hosts.alerts
-    assert "lacks 4 objects" in notice["text"]
+    assert "is missing 4 objects" in notice["text"]
     hosts.paste(notice["text"])
     assert cluster.has(TODAY) and not hosts.listed()
 

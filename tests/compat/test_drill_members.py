@@ -75,5 +75,5 @@ def test_one_changed_value_fails_with_the_name_of_the_check(
     record = {"revision": saved.revision, "backstay": {"file": backup.name, "snapshot": {"hash_kv": saved.hash}}}
     backup.with_name(f"{backup.name}.json").write_text(json.dumps(record))
     report = drilled(capsys, 4, backup, "--etcd", newest_peer.etcd)
-    assert [each["what"] for each in report["comparisons"]] == ["HashKV of the file, compared with its .json"]
+    assert [each["what"] for each in report["comparisons"]] == ["HashKV of the file, compared with its .json metadata"]
     assert not report["passed"] and report["level"] == "listed"

@@ -227,7 +227,7 @@ def test_a_certificate_for_another_name_is_named(
     place.mkdir()
     flags = ["--cacert", files.ca]
     saving_fails(
-        etcd.endpoint, flags, errors.EndpointTls.kind, "was issued for a different host name", 5, place, capsys
+        etcd.endpoint, flags, errors.EndpointTls.kind, "was issued for a different name or address", 5, place, capsys
     )
 
 

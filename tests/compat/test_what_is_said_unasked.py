@@ -153,7 +153,8 @@ def test_an_etcd_whose_certificates_are_gone_with_it_is_told_in_the_third_run(st
 
 
 def test_the_runs_around_a_reboot_are_no_outage(story: Story, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    monkeypatch.setattr(outage, "_BOOT_ID", boot := tmp_path / "boot_id")
+    boot = tmp_path / "boot_id"
+    monkeypatch.setattr(outage, "boot_id", boot.read_text)
     story.etcd.kill()
     story.know(serving=())
     for boot_id in ("before", "after", "after"):
@@ -217,7 +218,7 @@ def test_only_a_backup_ends_the_alert_about_a_failed_unit(story: Story) -> None:
     story.know(serving=(), backups_work=False)
     (alert,) = story.hear(runs_timer=False)
     assert "could not set up the unit's sandbox" in alert
-    assert subjects(story.live(8, writes=False)) == ["The cluster etcd needs attention"]
+    assert subjects(story.live(8, writes=False)) == ["etcd health check failed for cluster etcd"]
     story.etcd.start()
     story.know(serving=("cp1",), backups_work=True)
     before = len(story.hosts.backups(extra=False))
@@ -265,7 +266,7 @@ def test_a_full_disk_silences_nothing(hosts: TimerHosts, etcd: EtcdProcess, monk
         for _ in range(6):
             monkeypatch.setattr(tempfile, "tempdir", None)
             alerts += story.hear()
-        assert subjects(alerts) == ["Backups of etcd fail", "The cluster etcd needs attention"]
+        assert subjects(alerts) == ["Backups of etcd are failing", "etcd health check failed for cluster etcd"]
         for line in ("backstay list", story.stage.doctor):
             monkeypatch.setattr(tempfile, "tempdir", None)
             assert "Error" not in story.stage.type("cp1", line)
@@ -385,7 +386,7 @@ def test_each_loss_names_the_last_saved_state_before_it(story: Story) -> None:
             "The last restore point before the data loss" in alert
             and "The last restore point before the data loss" in status
         )
-        assert "cluster-name-shared" not in status and "Changes:" not in status
+        assert "cluster-name-shared" not in status and "Archive:" not in status
         story.hosts.must("hold", "remove", "--reason", "intended")
         story.know(has_lost_data=None, saved_before_loss=None)
         story.write(10)

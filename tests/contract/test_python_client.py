@@ -90,7 +90,7 @@ def keys_are_like_the_prefix(etcd: Etcd) -> None:
 
 
 def wrong_arguments_are_named(etcd: Etcd) -> None:
-    with pytest.raises(TypeError, match="value is 5, of type int"):
+    with pytest.raises(TypeError, match="value must be str or bytes, got 5 of type int"):
         etcd.put("k", 5)  # type: ignore[arg-type]
     with pytest.raises(TypeError, match="either a key or prefix="):
         etcd.delete()

@@ -184,7 +184,7 @@ def test_no_backup_builds_on_damage_that_a_reader_has_met(site: Site, reader: st
     }
     assert read[reader]() == 4, site.err
     assert site.run("status", site.place) == 4
-    assert "damaged" in site.back_up_more()["base_reason"]
+    assert "corrupt" in site.back_up_more()["base_reason"]
     assert site.restore("-i", site.key) == 0
     assert not site.back_up_more()["base"]
 

@@ -72,7 +72,7 @@ def test_a_full_disk_is_reported_before_anything_is_read(
     with pytest.raises(BackstayError) as raised:
         restored(repo, tmp_path / "target", LocalDisk(), is_directory=is_directory)
     assert isinstance(raised.value, errors.TargetFull)
-    assert "are needed" in raised.value.why
+    assert "required" in raised.value.why
     assert list(tmp_path.iterdir()) == []
 
 

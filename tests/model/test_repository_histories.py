@@ -48,7 +48,7 @@ def test_a_restored_cluster_that_went_on_otherwise_begins_a_new_lineage_and_both
     assert second.manifest.lineage == first.manifest.lineage
     assert third.manifest.lineage != first.manifest.lineage
     assert third.manifest.parent is not None and third.manifest.parent.sequence == 2
-    assert "different" in third.base_reason
+    assert "differs from the last backup" in third.base_reason
     assert repo.live(second.manifest) == cluster.live()
     assert repo.live(third.manifest) == fork.live()
 

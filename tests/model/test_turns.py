@@ -174,7 +174,7 @@ def test_an_outage_causes_one_alert_and_its_end_one_more(nightly: Hosts, outage:
         away = (nightly.root / "far").rename(nightly.root / "away")
         nightly.slot(nightly.next_night())
         away.rename(nightly.root / "far")
-    assert nightly.subjects() == ["Backups of etcd fail"]
+    assert nightly.subjects() == ["Backups of etcd are failing"]
     nightly.slot(nightly.now + timedelta(hours=1))
     assert nightly.subjects() == ["Backups of etcd are succeeding again"]
 

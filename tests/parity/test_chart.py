@@ -278,7 +278,7 @@ def test_monitoring_is_an_option_and_has_the_projects_rules_and_board(package: P
         ({"secrets": {"identiy": "operator"}}, "'identiy' not allowed"),
         ({"configuration": {"repositories": {"a": {"url": "/srv"}}, "clusters": {"b": {}}}}, "'url' not allowed"),
         ({"configuration": KUBEADM.replace("[clusters", "clusters")}, "`configuration` is not valid TOML"),
-        ({"configuration": KUBEADM.replace('"far"]', '"fra"]')}, 'no repository "fra"'),
+        ({"configuration": KUBEADM.replace('"far"]', '"fra"]')}, 'does not define the repository "fra"'),
         ({"configuration": KUBEADM.replace("production", "prod")}, 'the tier "prod" is neither built in'),
         ({"configuration": RANCHER}, "set `cluster` to one of the clusters in `configuration`: Payments_FRA, other"),
         ({"configuration": KUBEADM, "cluster": "paymants"}, "the clusters in `configuration` are: payments"),

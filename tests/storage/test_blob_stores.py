@@ -350,7 +350,7 @@ def test_sftp_asks_for_known_hosts_in_utf_8(sftp_server: SftpServer, tmp_path: P
     known = tmp_path / "known_hosts"
     known.write_text(sftp_server.known_hosts.read_text(), encoding="utf-16")
     environment = {**sftp_server.environment, "BACKSTAY_SFTP_KNOWN_HOSTS": str(known)}
-    with pytest.raises(errors.StorageHostUnknown, match="not UTF-8"):
+    with pytest.raises(errors.StorageHostUnknown, match="not valid UTF-8"):
         open_store(sftp_server.location(sftp_server.directory("utf-16")), environment).list()
 
 

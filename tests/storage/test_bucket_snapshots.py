@@ -161,7 +161,7 @@ def test_an_error_names_the_address_and_not_the_download(name: str, server: S3Se
 @pytest.mark.parametrize("command", [("keys",), ("drill",), ("snapshot", "status")], ids=" ".join)
 @pytest.mark.parametrize(
     ("name", "words"),
-    [("etcd", "specify one of its snapshots"), (f"{K3S}0", "check the address"), (f"{TALOS}0", "check the address")],
+    [("etcd", "specify one of its snapshots"), (f"{K3S}0", "check the URL"), (f"{TALOS}0", "check the URL")],
 )
 def test_a_folder_or_a_wrong_name_gets_no_advice_to_create_a_repository(
     command: tuple[str, ...], name: str, words: str, server: S3Server, shell: Shell

@@ -13,7 +13,10 @@ from tests.support.backups.format_1 import creating_format_1
 from tests.support.commands.repository_cli import RepositoryCli
 
 DATA = Path(__file__).parents[2] / "data"
-GOLDEN_ARCHIVES = sorted(path for folder in ("repository", "hosts") for path in (DATA / folder).glob("*.tar.xz"))
+_AUDIT = DATA / "repository/audit.tar.xz"  # not a repository, only extra files for host-6084967.tar.xz
+GOLDEN_ARCHIVES = sorted(
+    path for folder in ("repository", "hosts") for path in (DATA / folder).glob("*.tar.xz") if path != _AUDIT
+)
 
 
 def golden_host(archive: Path, directory: Path, capsys: pytest.CaptureFixture[str]) -> RepositoryCli:

@@ -106,7 +106,7 @@ def test_an_object_shows_who_wrote_it_and_all_its_versions(console: ConsoleClien
 def test_a_difference_begins_with_who_changed_which_field(console: ConsoleClient) -> None:
     page = console.get("/prod/object/deployments.apps/production/catalog").body
     target = html.unescape(re.findall(r'href="([^"]+)">What changed', page.partition("changed by roller")[2])[0])
-    assert re.search(r"roller changed it: image …/catalog:\s*2\.0 2\.1", text_of(console.get(target).body))
+    assert re.search(r"roller modified the object: image …/catalog:\s*2\.0 2\.1", text_of(console.get(target).body))
 
 
 def test_a_backup_leads_to_the_changes_since_the_backup_before(console: ConsoleClient) -> None:

@@ -60,7 +60,7 @@ def test_a_failed_attempt_is_shown_until_a_backup_follows_it(directory: Path, mi
     RunJournal(directory / "state", "prod", LocalDisk()).save(RunMemory({"near": failed}))
     site = site_in(directory)
     found = contents(site, site.datasets["prod"], "")
-    assert found["heading"].endswith("but the last attempt failed") is is_told
+    assert found["heading"].endswith("but the last backup attempt failed") is is_told
     assert any("authentication-failed" in each.evidence for each in found["findings"]) is is_told
     assert [(each.storage, each.run.problem) for each in found["runs"]] == [("near", "authentication-failed")]
 

@@ -43,7 +43,7 @@ def test_a_process_that_blocks_later_starts_is_named(
     host = replace(host, installation=replace(INSTALLATION, kind=kind))
     found = diagnose_with(checks.ALL, host)
     assert (found.cause, found.repair) == ("port-taken", None)
-    assert f"process {ETCD.pid}" in found.sentence
+    assert f"process (PID {ETCD.pid})" in found.sentence
     assert f":{port}" in str(found.next_command)
     assert str(ETCD.pid) not in found.decision, "with --hosts, this PID may be another program on the next host"
 

@@ -156,7 +156,7 @@ def _drill(
             comparisons, notes = _ask(options, data_dir, scratch, result, resources, clock, watch)
         else:
             notes = (
-                "the restored file passed verification (structure, records and HashKV) but could not be tested with "
+                "the restored file was verified (structure, records and HashKV) but could not be tested with "
                 "etcd, because no etcd binary was found. backstay searched the PATH, running processes and trusted "
                 "container images. Searching images requires root",
                 f"to install etcd, {HOW_TO_GET_ETCD}",

@@ -146,7 +146,7 @@ def test_a_builder_that_was_stopped_builds_nothing_more(tmp_path: Path) -> None:
     builder.stop()
     with pytest.raises(BackstayError) as raised:
         builder(tmp_path, 1, tmp_path / "new", LocalStoreDisk())
-    assert raised.value.why == "it was stopped" and not list(tmp_path.iterdir())
+    assert raised.value.why == "the checkpoint was cancelled" and not list(tmp_path.iterdir())
 
 
 def test_a_child_that_starts_while_the_builder_is_stopped_is_ended(
