@@ -274,7 +274,7 @@ def test_status_tells_of_a_slow_or_removed_timer_until_the_next_deployment(
         host.run("deploy", "systemd", "--start")
     assert "runs every 5 min instead of every 1 min" in status()
     host.run("deploy", "systemd", "--remove")
-    assert "Next backup: the timer on this host was removed" in status()
+    assert "Next backup:  the timer on this host was removed" in status()
     assert host.run("status")[0]["next_run"] is None
     host.run("deploy", "systemd", "--start")
     assert "deploy systemd" not in status()

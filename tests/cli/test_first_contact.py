@@ -50,11 +50,11 @@ def test_verify_takes_a_file_and_has_one_finding_for_a_truncated_one(cli: Reposi
 
 def test_status_names_the_keys_until_they_have_left_the_host(cli: RepositoryCli) -> None:
     status = cli.run("status")
-    assert "operator.key, recovery-near.txt; move these files off this host" in cli.out
+    assert "operator.key, recovery-near.txt; move these keys off this host" in cli.out
     for name in ("operator.key", "recovery-near.txt"):
         Path(name).unlink()
     assert cli.run("status") == status
-    assert "move these files off" not in cli.out and "move this file off" not in cli.out
+    assert "move these keys off" not in cli.out and "move this key off" not in cli.out
 
 
 def test_doctor_asks_the_configured_cluster_on_a_host_without_an_etcd(cli: RepositoryCli) -> None:

@@ -344,7 +344,8 @@ def test_changes_of_another_history_never_join_the_archived_ones(day: Day) -> No
 def test_an_existing_file_keeps_its_behaviour_until_it_gets_the_line(day: Day) -> None:
     day.set_up(("cp1",), "--no-archive")
     day.tick(count=2)
-    assert not day.batches() and "Changes" not in day.hosts.must("status")
+    status = day.hosts.must("status")
+    assert not day.batches() and "Changes" not in status and "Archive:" not in status
     day.hosts.configure('keep_changes = "7d"')
     day.tick(count=2)
     assert len(day.batches()) == 1

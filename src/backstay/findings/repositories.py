@@ -32,7 +32,9 @@ ARCHIVE_UNREAD = FindingKind(
     "repository's `keys/` directory; copy them from the same directory in a replica of the repository",
 )
 
-_OTHER = "restore a different backup or use a replica of the repository, then run `backstay repair REPO`"
+_OTHER = (
+    "run `backstay repair REPO` to repair the repository; if you need to restore now, use another backup or repository"
+)
 RUN_MISSING = FindingKind(
     "run-missing",
     Severity.ERROR,
@@ -50,7 +52,7 @@ POINT_UNAUTHENTIC = FindingKind(
     Severity.ERROR,
     "The repository contains a change that was not signed by a trusted host: a signature is invalid, a file was "
     "modified, or a backup was removed.",
-    "check who has write access to the storage; " + _OTHER,
+    "check who has write access to the storage, then " + _OTHER,
 )
 POINT_INCOHERENT = FindingKind(
     "point-incoherent",

@@ -8,17 +8,19 @@ is readable without backstay, so that nobody depends on one format. `config.obje
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+from backstay.text.plural import enumerated
+
 SECOND_COPY = "a second copy"
 OTHER_SYSTEM = "a copy on another storage system"
 OTHER_SITE = "a copy at another site"
 OBJECT_STORE = "a copy in an object store"
 PLAIN_COPY = "a plain copy, readable without backstay"
-_PLACES = {
-    SECOND_COPY: "in a second repository",
-    OTHER_SYSTEM: "on a second storage system",
-    OTHER_SITE: "at another site",
-    OBJECT_STORE: "in object storage",
-    PLAIN_COPY: "in a plain snapshot file that can be restored without backstay",
+_RECOMMENDATIONS = {
+    SECOND_COPY: "a second copy",
+    OTHER_SYSTEM: "a copy on a separate storage system",
+    OTHER_SITE: "an off-site copy",
+    OBJECT_STORE: "a copy in object storage",
+    PLAIN_COPY: "a plain etcd snapshot (restorable without backstay)",
 }
 
 
@@ -45,6 +47,5 @@ def missing(site: str, copies: Sequence[CopyStorage]) -> tuple[str, ...]:
 
 
 def describe_missing(requirements: Sequence[str]) -> str:
-    """Describe a non-empty result of `missing` in one clause."""
-    *others, last = (_PLACES[requirement] for requirement in requirements)
-    return f"there is no up-to-date backup {' or '.join(filter(None, (', '.join(others), last)))}"
+    """Turn a non-empty result of `missing` into a recommendation."""
+    return f"for better redundancy, also keep {enumerated(_RECOMMENDATIONS[each] for each in requirements)}"

@@ -57,7 +57,7 @@ BACKUPS = Topic(
     failing="Backups of {} are failing",
     ok="Backups of {} are succeeding again",
     left_to_others=REMIND_AFTER,
-    ok_text="Resolved on {}: the last run completed and verified all scheduled backups.\n",
+    ok_text="Resolved on {}: all scheduled backups in the last run succeeded and were verified.\n",
 )
 CHECKS = Topic(
     name="BackstayCheckFailed",
@@ -85,7 +85,7 @@ HOSTS = Topic(
     name="BackstayHostMissing",
     failing="A backup host for {} has stopped reporting",
     ok="All backup hosts for {} are reporting",
-    ok_text="Resolved on {}: no backup hosts are missing.\n",
+    ok_text="Resolved on {}: all remaining backup hosts are reporting.\n",
     left_to_others=timedelta.max,
 )
 BREAKS = Topic(

@@ -17,7 +17,7 @@ KEY_CHANGE = "key-change"
 RECIPIENT = "recipient"
 HOST = "host"
 UNENCRYPTED = "unencrypted"
-COVERAGE = "Operator actions are recorded only if they were performed on an authorised host."
+COVERAGE = "Only actions run on authorised hosts are logged."
 
 
 class Reader(NamedTuple):

@@ -103,8 +103,8 @@ class Report:
     events: tuple[Event, ...]
     lost: Mapping[str, int]
     """For each repository, how many files of its record are missing or damaged."""
-    has_unknown_copy: bool = False
-    """Whether the record says nothing about one of the promised repositories for a part of the period."""
+    unknown_copies: tuple[str, ...] = ()
+    """The required repositories that have no records for part of the period."""
     checked: Entry | None = None
     """The recorded verdict that `status` repeats, if the backups themselves were not read."""
     readers: tuple[Reader, ...] = ()
@@ -199,7 +199,7 @@ def make_report(
         entries=tuple(own),
         events=tuple(sorted(events, key=lambda event: event.begin)),
         lost={name: record.lost for name, record in records.items() if record is not None and record.lost},
-        has_unknown_copy=any(span.is_unknown for _, span in of_copies),
+        unknown_copies=tuple(dict.fromkeys(name for name, span in of_copies if span.is_unknown)),
         checked=checked,
         readers=tuple(readers(histories, since, end)),
         actions=tuple(actions(histories, own, since, end)),

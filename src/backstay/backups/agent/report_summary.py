@@ -25,7 +25,7 @@ from backstay.findings.repositories import DELETION_REFUSED
 from backstay.formats.break_kind import BreakKind
 from backstay.repository.notes.verification_results import DRILLED
 from backstay.repository.record.entries import JOINED, OK, ROLLED_BACK, Kind, Promise
-from backstay.text.plural import counted
+from backstay.text.plural import counted, enumerated
 from backstay.text.times import moment_text
 from backstay.text.values import span_text, took_text
 
@@ -97,12 +97,26 @@ def incidents_text(report: Report) -> str:
     """What went wrong in the period, such as `1 RPO violation, 2 failed drills`, and how much of it is unknown."""
     if not report.entries and not report.incidents:
         return "no records available"
+    text = _incident_counts(report) or "no incidents"
+    return f"{text}; no records for {_length(report.unknown)}" if report.unknown else text
+
+
+def opening_sentences(report: Report) -> Iterator[str]:
+    """Yield the content of `incidents_text` as full sentences that name the cluster and the period."""
+    subject = f"{report.status.label} {period_text(report)}"
+    if report.unknown and (report.entries or report.incidents):
+        yield f"{subject}: {_incident_counts(report) or 'no incidents recorded'}."
+        yield f"Records are missing or incomplete for {_length(report.unknown)} of this period."
+    else:
+        yield f"{subject}: {incidents_text(report)}."
+
+
+def _incident_counts(report: Report) -> str:
     counts = Counter(dict.fromkeys((*_NOUNS.values(), _SUSPICIONS), 0))
     for event in report.incidents:
         kind = event.kind
         counts[_SUSPICIONS if _is_suspicion(event) else _NOUNS[kind]] += event.count if kind in _COUNTED else 1
-    text = ", ".join(counted(count, *nouns) for nouns, count in counts.items() if count) or "no incidents"
-    return f"{text}; no records for {_length(report.unknown)}" if report.unknown else text
+    return ", ".join(counted(count, *nouns) for nouns, count in counts.items() if count)
 
 
 def present_text(report: Report) -> str:
@@ -163,7 +177,7 @@ def objectives(report: Report) -> list[Objective]:
     promised = ("-",) * 4 if promise is None else _promised(promise)
     rpo = _outcome(report, [*gaps, *losses], backups)
     rto = _outcome(report, drills, report.succeeded(Kind.DRILL), is_partial=is_undrilled)
-    copies = _outcome(report, report.of_kind(EventKind.REPOSITORY_GAP), backups, is_partial=report.has_unknown_copy)
+    copies = _outcome(report, report.of_kind(EventKind.REPOSITORY_GAP), backups, is_partial=bool(report.unknown_copies))
     return [
         Objective("RPO", promised[0], rpo, _rpo_text(report, gaps) + _discarded_text(report)),
         Objective("RTO", promised[1], rto, _rto_text(report)),
@@ -298,7 +312,10 @@ def _rto_text(report: Report) -> str:
 def _copies_text(report: Report) -> str:
     counts = Counter(entry.repository for entry in report.succeeded(Kind.BACKUP))
     names = [name for name in report.repositories if name not in _unread(report)]
-    return ", ".join(f"{counted(counts[name], 'backup')} in {name}" for name in names) or "no backups recorded"
+    text = ", ".join(f"{counted(counts[name], 'backup')} in {name}" for name in names) or "no backups recorded"
+    if report.unknown_copies and not report.unknown:  # otherwise the summary already reports missing records
+        return f"{text}; records for {enumerated(report.unknown_copies)} are incomplete"
+    return text
 
 
 def _retention_text(report: Report) -> str:

@@ -28,21 +28,22 @@ def describe(assessment: Assessment, secrets: int = 0) -> str:
     """Describe the backup in a phrase without a subject. `secrets` is the number of decrypted Secrets, if it is known."""
     if set(assessment) == {Answer.UNKNOWN}:
         return "keys and certificates not checked"
-    current = {Answer.YES: "captured the latest writes", Answer.NO: "may be missing recent writes"}
+    current = {Answer.YES: "up to date when taken", Answer.NO: "may be missing recent writes"}
     readable = {
-        Answer.YES: "is readable",
+        Answer.YES: "readable",
         Answer.NO: "contains values that cannot be decrypted",
         Answer.ELSEWHERE: "requires an externally stored encryption key",
     }
     if secrets:
-        readable[Answer.YES] = f"is readable ({secrets} {plural(secrets, 'Secret', 'Secrets')} decrypted)"
+        readable[Answer.YES] = f"readable ({secrets} {plural(secrets, 'Secret', 'Secrets')} decrypted)"
     complete = {
         Answer.YES: "includes certificates and configuration",
         Answer.NO: "is missing a required file",
         Answer.ELSEWHERE: "does not include the Kubernetes CA and service account signing key",
     }
-    checks = zip((current, readable, complete), assessment, strict=True)
-    phrases = {texts[answer]: answer for texts, answer in checks if answer in texts}
-    passed = enumerated(phrase for phrase, answer in phrases.items() if answer is Answer.YES)
-    caveats = enumerated(phrase for phrase, answer in phrases.items() if answer is not Answer.YES)
+    is_current, is_readable, is_complete = assessment
+    checks = ((readable, is_readable), (current, is_current), (complete, is_complete))
+    qualities = enumerated(texts[answer] for texts, answer in checks[:2] if answer is Answer.YES)
+    passed = "; ".join(filter(None, (qualities, complete[Answer.YES] if is_complete is Answer.YES else "")))
+    caveats = enumerated(texts[answer] for texts, answer in checks if answer in texts and answer is not Answer.YES)
     return ", but ".join(filter(None, (passed, caveats)))

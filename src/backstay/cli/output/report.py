@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Sequence
 
-from backstay.backups.agent.audit import Reader
+from backstay.backups.agent.audit import HOST, RECIPIENT, Reader
 from backstay.backups.agent.report import Event, Report
 from backstay.backups.agent.report_summary import (
     action_text,
@@ -11,6 +11,7 @@ from backstay.backups.agent.report_summary import (
     event_text,
     incidents_text,
     objectives,
+    opening_sentences,
     overall_text,
     period_text,
     present_text,
@@ -35,7 +36,7 @@ def report_text(reports: Sequence[Report], *, verbose: bool) -> str:
 def _cluster_text(report: Report, *, verbose: bool) -> str:
     codes = "".join(f" [{code}]" for code in dict.fromkeys(trouble.code for trouble in report.status.troubles))
     sentences = (
-        f"{report.status.label} {period_text(report)}: {incidents_text(report)}.",
+        *opening_sentences(report),
         f"Current status: {present_text(report)}{codes}.",
         *caveats(report),
     )
@@ -85,7 +86,8 @@ def _audit_parts(report: Report) -> Iterator[str]:
 
 def _reader_row(reader: Reader) -> Sequence[object]:
     until = "now" if reader.until is None else time_cell(reader.until)
-    return reader.name, reader.role, time_cell(reader.since), until, ", ".join(reader.repositories), reader.key
+    role = Cell(reader.role, f"{reader.role} key") if reader.role in (RECIPIENT, HOST) else reader.role
+    return reader.name, role, time_cell(reader.since), until, ", ".join(reader.repositories), reader.key
 
 
 def _event_row(event: Event, report: Report) -> Sequence[object]:

@@ -210,7 +210,7 @@ def _undelivered_lines(cluster: ClusterStatus) -> Iterator[str]:
 def _facts(cluster: ClusterStatus) -> Iterator[tuple[str, object]]:
     yield "Cluster", cluster.label
     if cluster.retired is None:
-        yield "At risk", _at_risk(cluster)
+        yield "Data at risk", _at_risk(cluster)
     if cluster.assessed:
         yield "Last backup", cluster.assessed
     yield "Last drill", _last_drill(cluster)
@@ -224,8 +224,8 @@ def _facts(cluster: ClusterStatus) -> Iterator[tuple[str, object]]:
         yield "Private key", _key_use(encrypted)
     for note in (finding for finding in cluster.findings if finding.code == KEYS_ON_HOST.code):
         if note.severity is Severity.NOTE:
-            files = "these files" if ", " in note.evidence else "this file"
-            yield "Local keys", f"{note.evidence}; move {files} off this host"
+            keys = "these keys" if ", " in note.evidence else "this key"
+            yield "Local keys", f"{note.evidence}; move {keys} off this host"
     if store_keys := sorted({name for copy in cluster.copies if copy.state for name in copy.state.store_keys}):
         yield "Encryption", f"values are encrypted by `backstay serve`; restoring requires {' and '.join(store_keys)}"
     if cluster.promised is not None:
@@ -252,7 +252,7 @@ def _next_backup(cluster: ClusterStatus) -> str:
 
 def _kept_changes(cluster: ClusterStatus, kept: timedelta) -> Iterator[tuple[str, str]]:
     if cluster.archived is not None and _loss(cluster) is None:
-        yield "Changes", f"archived up to {moment(cluster.archived)} and retained for at least {span_text(kept)}"
+        yield "Archive", f"up to date as of {moment(cluster.archived)}; retained for at least {span_text(kept)}"
     for why, names in pauses(cluster.kept_changes).items():
         yield "Paused", f"changes are not being archived to {enumerated(names)}: {why}"
 
@@ -269,17 +269,17 @@ def _at_risk(cluster: ClusterStatus) -> str:
     if cluster.has_corrupt_newest:
         if cluster.lost_now is None:
             return "all data, because no intact backup was found"
-        return f"changes made in the last {span_text(cluster.lost_now)}, because the latest backup is corrupt"
+        return f"the last {span_text(cluster.lost_now)} of changes, because the latest backup is corrupt"
     if cluster.lost_now is None:
         is_undated = any(copy.state is not None and copy.state.future for copy in cluster.copies)
         return f"unknown because no backup {'has a valid timestamp' if is_undated else 'was found'}"
     limit = "" if cluster.rpo is None else f" (RPO: {span_text(cluster.rpo)})"
     if cluster.promised is not None and cluster.promised.changes_kept is not None:
         is_paused = bool(cluster.kept_changes) and all(report.paused for report in cluster.kept_changes.values())
-        limit = f" (maximum allowed: {span_text(LONGEST_PAUSE)}){'; archiving is paused' if is_paused else ''}"
+        limit = f" (warning threshold: {span_text(LONGEST_PAUSE)}){'; archiving is paused' if is_paused else ''}"
     if cluster.auth_change is not None:
         limit = ", including a change to users or roles"
-    return f"changes made in the last {span_text(cluster.lost_now)}{limit}"
+    return f"the last {span_text(cluster.lost_now)} of changes{limit}"
 
 
 def _last_drill(cluster: ClusterStatus) -> str:

@@ -262,7 +262,7 @@ def test_sent_alerts_are_remembered_and_failed_alerts_are_retried(tmp_path: Path
     for trouble in (FAILS, FAILS, None, Trouble(), Trouble()):
         alarm.tell(trouble, NOW, {"PATH": "/usr/bin:/bin"})
     said = (tmp_path / "got").read_text()
-    assert (said.count("far: it is down"), said.count("completed and verified all scheduled backups")) == (2, 1)
+    assert (said.count("far: it is down"), said.count("in the last run succeeded and were verified")) == (2, 1)
 
 
 class Pager:
