@@ -67,7 +67,7 @@ def test_a_deleted_namespace_is_restored_with_its_dependencies(
     }  # fmt: skip
 
     assert restore(server, source, "-n", "shop", "-y") == 0
-    assert "9 objects restored, all verified against the backup" in capsys.readouterr().out
+    assert "Restored and verified 9 objects" in capsys.readouterr().out
     order, password = server.find("orders", "first", "shop"), server.find("secret", "order-password", "shop")
     assert order is not None and password is not None
     assert order["status"] == {"invoice": "2026-0815"}
@@ -859,7 +859,7 @@ def test_an_overwritten_claim_on_another_volume_is_not_as_in_the_backup(
     put_all(etcd, SHOP, made("PersistentVolumeClaim", "data", spec={"volumeName": "empty"}, metadata={"uid": "new"}))
     source, words = backup(tmp_path, ROOT, SHOP, disk, claim), ("-n", "shop", "--overwrite", "pvc/data")
     assert [restore(server, source, *words, how) for how in ("--dry-run", "-y")] == [3, 3]
-    assert "1 object restored, but it does not match the backup" in capsys.readouterr().out
+    assert "Restored 1 object, but it does not match the backup" in capsys.readouterr().out
 
 
 @pytest.mark.extended

@@ -108,7 +108,7 @@ def test_the_whole_story_on_the_command_line(
         assert f"etcd on {MEMBER_NAME} does not serve.\n" in said.err
         summary = said.err.strip().split("\n\n")[-2]  # the phases follow it
         labels = [line.partition(":")[0] for line in summary.splitlines()]
-        assert labels == ["Restores", "Loses", "Restarts", "Old data"]
+        assert labels == ["Restores", "Data loss", "Restarts", "Old data"]
         assert "Verified by: a drill with a real etcd" in said.out
         assert "\nLost: 1 revision, according to the old data" in said.out
         assert "/registry/pods/default/late" in said.out

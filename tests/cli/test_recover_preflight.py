@@ -98,7 +98,7 @@ def test_a_danger_to_the_data_cannot_be_skipped(node: ControlPlane, plan: Plan) 
 def test_a_pause_image_that_the_runtime_does_not_name(node: ControlPlane, runtime: Runtime, plan: Plan) -> None:
     runtime.pause = ""
     status, said = plan()
-    assert status == 0 and "may not be the version that the container runtime requires" in said
+    assert status == 0 and "could not verify the version of the pause image" in said
     runtime.images.remove(PAUSE)
     assert "is missing the pause image, which" in plan()[1]
     write(node, "/etc/containerd/config.toml", "[plugins.x.pinned_images]\n  sandbox = 'mirror.example/sandbox:1'\n")

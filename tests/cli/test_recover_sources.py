@@ -56,7 +56,7 @@ def test_a_backup_and_the_log_lose_nothing_and_the_runners_up_say_what_they_woul
     ]
     assert [step["name"] for step in plan["steps"]][:3] == ["check", "stop", "restore"]
     assert host.run("recover", "--plan", "-v") == 0
-    assert "Loses:    nothing\n" in host.out
+    assert "Data loss: none\n" in host.out
     assert f"1 h, {LATE} revisions" in host.out
     assert sorted(host.plane.root.rglob("*")) == before
 
@@ -72,7 +72,7 @@ def test_the_question_hides_details_but_no_warning(host: Host, monkeypatch: pyte
     monkeypatch.setattr("sys.stdin", io.StringIO("n\nn\n"))
     assert host.run("recover", "--from", first) == ExitStatus.INTERRUPTED
     assert [notice for notice in plan["notices"] if notice in host.err] == warnings
-    assert "Recover? (-v shows the steps and 1 other source)" in host.err
+    assert "Recover? (-v shows the steps and 1 other restore source)" in host.err
     assert "Other sources" not in host.err
 
     assert host.run("recover", "--from", first, "-v") == ExitStatus.INTERRUPTED

@@ -68,7 +68,7 @@ def test_a_command_that_cannot_record_its_action_says_so(hosts: TimerHosts, etcd
             for words in (restore, ("defragment",)):
                 said = hosts.type(*words, "--endpoints", etcd.endpoint, host=host)
                 assert said.status == 0, said.err
-                assert ("not added to the audit record" in " ".join(said.err.split())) != is_admitted
+                assert ("not added to the audit log" in " ".join(said.err.split())) != is_admitted
     assert [one["text"] for one in report(hosts)["actions"]] == ["restored 1 etcd key", "defragmented 1 member"]
     assert not any(b"payroll" in file.read_bytes() for file in hosts.root.glob("near/record/*/*"))
 

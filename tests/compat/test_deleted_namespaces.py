@@ -84,7 +84,7 @@ def test_three_hosts_save_once_and_tell_once_and_the_command_needs_no_key(
     assert not any(b"production" in file.name.encode() + file.read_bytes() for file in files)
     hosts.must("check", "near")
 
-    assert "6 objects restored" in hosts.paste(notice["text"])
+    assert re.search(r"Restored (and verified )?6 objects", hosts.paste(notice["text"]))
     assert cluster.has(TODAY) and not hosts.listed()
     assert not any("extra_backup" in hosts.timer(host) for host in ("cp2", "cp1"))
     assert "today" in hosts.must("kube", "get", "near", "secrets", "-n", "production")

@@ -66,8 +66,8 @@ def bootstrap() -> str:
     )
     notices = (
         Routine("cp2: the TTL of 3 leases starts counting down again as soon as etcd starts"),
-        "cp3: a pause image is present, but it may not be the version that the container runtime requires. If it is "
-        "not, pods cannot start until the runtime has pulled the required version",
+        "cp3: could not verify the version of the pause image; pods may not start until the container runtime "
+        "has pulled the required version",
     )
     hosts = _hosts(*(("data is corrupt", action) for action in (Action.JOIN, Action.BOOTSTRAP, Action.JOIN)))
     situation = "no etcd member is serving requests"

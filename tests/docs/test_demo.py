@@ -51,9 +51,9 @@ def test_in_a_terminal_the_link_leads_to_the_deleted_namespace(tmp_path: Path, e
                 seen += screen.readline()
                 assert "code: " not in seen, seen
             assert "WARNING" not in seen and seen.count("DELETED") == 1
-            assert re.search(r"new-key +Opaque", seen) and "OK: " in seen.partition("objects restored")[2]
+            assert re.search(r"new-key +Opaque", seen) and "OK: " in seen.partition("Restored and verified")[2]
             assert not re.search("[0-9a-f]{16}", seen.partition("In another terminal")[0])
-            assert "objects restored" in seen
+            assert "Restored and verified" in seen
             (link,) = re.findall(r"http://\w+\.localhost\S+", seen)
             browser = browser_like()
             while True:  # a slow page first asks the browser to come again
@@ -71,7 +71,7 @@ def test_in_a_terminal_the_link_leads_to_the_deleted_namespace(tmp_path: Path, e
             assert "--page" not in page, "the commands on the page have no such option"
             (directory,) = re.findall(r"change\s+to\s+(\S+)", seen)
             text = text_of(page)
-            (restored,) = re.findall(r"(\d+) objects restored", seen)
+            (restored,) = re.findall(r"Restored and verified (\d+) objects", seen)
             assert (
                 f"namespace production ({restored} objects)" in seen
                 and f"{restored} objects in dependency order:" in text
@@ -96,7 +96,7 @@ def test_without_a_terminal_it_ends_by_itself(tmp_path: Path, environment: dict[
     done = subprocess.run([*DEMO, "-q", "-o", output], env=environment, capture_output=True, text=True, check=False)
     assert (done.returncode, done.stderr) == (0, "")
     assert len(done.stdout.splitlines()) <= 70
-    assert "objects restored" in done.stdout
+    assert "Restored and verified" in done.stdout
     if output == "json":
         assert [step["command"] for step in json.loads(done.stdout)] == [
             line for chapter in STORY for line in chapter.lines

@@ -65,7 +65,7 @@ spec:
 """
 _RANDOM = re.compile(r"\b(?:[0-9a-f]{64}|[0-9a-f]{16}|(?<=--plan )[0-9a-f]{8})\b")
 _SIZE = re.compile(r"[\d.]+(?= [kMG]?B\b)|(?<=127\.0\.0\.1:)\d+")
-_CLOCK = re.compile(r"(?<=next run ).*|(?<=backup is ).*(?= old)|\d{4}-\d\d-\d\d|\d\d:\d\d|(?<=objects restored, ).*")
+_CLOCK = re.compile(r"(?<=next run ).*|(?<=backup is ).*(?= old)|\d{4}-\d\d-\d\d|\d\d:\d\d")
 _SECONDS = re.compile(r"(?<=deleted between )[^U]*UTC|#:\d\d|(?<=  )\d[\dms]*[ms]\b")
 _DIGITS = "0b75a26ef298fc3e" * 4
 

@@ -1,6 +1,7 @@
 """A namespace is deleted on a real API server, and nobody types anything until that server has compacted etcd's history."""
 
 import base64
+import re
 from pathlib import Path
 
 import pytest
@@ -69,7 +70,7 @@ def test_one_notice_arrives_and_its_command_restores_the_last_state_also_six_day
 
         notice = delete_and_forget("production", "cp2")
         assert "production (5 objects)" in notice
-        assert "5 objects restored" in hosts.paste(notice, host="cp2")
+        assert re.search(r"Restored (and verified )?5 objects", hosts.paste(notice, host="cp2"))
         assert_last_state("production")
 
         notice = delete_and_forget("billing", "cp3")

@@ -227,7 +227,7 @@ def test_deleted_files_are_neither_called_kept_nor_rolled_back_to(tmp_path: Path
         host, file = site.subject, site.subject.root / "saved.db"
         delete(host)
         site.run("snapshot", "save", file)
-        assert "Old data: no database remains" in host.backstay("recover", "--from", file, "--plan").out
+        assert "Old data:  there is no database to keep" in host.backstay("recover", "--from", file, "--plan").out
         site.run("recover", "--from", file, "--cluster-name", host.name, "--yes")
         assert "no old data" in host.backstay("recover", "--rollback", "--cluster-name", host.name, "--yes").err
         assert host.served(30) == site.acknowledged

@@ -90,7 +90,7 @@ def test_a_mass_deletion_is_a_choice_and_a_second_administrator_is_refused(hosts
     question = laptop.error("recover", "--yes")
     (before,) = (shlex.split(part)[4:] for part in question["next"].split("`") if "--at" in part)
     with laptop.start("recover", *before, "--cluster-name", "cp1") as first:
-        assert any(line.startswith("Loses") for line in first.stderr)
+        assert any(line.startswith("Data loss:") for line in first.stderr)
         assert "another command with --hosts" in laptop.error("recover", "--yes")["what"]
         assert "another command with --hosts" in refused(hosts["cp2"], "--stand-by")
         out, err = first.communicate("y\n")

@@ -177,10 +177,11 @@ def test_the_screen_shows_each_broken_link_and_how_a_process_has_ended() -> None
     log = parse_log("etcd.log", ["panic: something new"], restarts=7)
     of = facts(**DEAD, api_server=server, log=log)
     lines = as_text(of, said(of), None, verbose=False).splitlines()
-    assert [line for line in lines if line.startswith("       ") and "  " in line.strip()] == [
-        "       kubectl     it times out",
-        "       API server  the etcd check in /readyz is failing",
-        "       etcd        down; 7 restarts; panic: something new",
+    names = ("kubectl", "API server", "quorum", "member", "etcd", "host")
+    assert [line for line in lines if line.startswith("       ") and line.partition(":")[0].strip() in names] == [
+        "       kubectl:    it times out",
+        "       API server: the etcd check in /readyz is failing",
+        "       etcd:       down; 7 restarts; panic: something new",
     ]
 
 

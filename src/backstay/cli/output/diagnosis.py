@@ -137,11 +137,11 @@ def link_lines(links: Sequence[LinkState], said: str) -> Iterator[str]:
     broken = [one for one in links if one.state is State.BROKEN][-_MOST_LINKS:]
     if len(broken) == 1 and said and (broken[0].fact in said or broken[0].fact.endswith(said)):
         return
-    names = [" on ".join(filter(None, (_LINK_NAMES[one.link], ", ".join(one.hosts)))) for one in broken]
+    names = [" on ".join(filter(None, (_LINK_NAMES[one.link], ", ".join(one.hosts)))) + ":" for one in broken]
     name_width = max(map(len, names), default=0)
     room = _columns()
     for name, one in zip(names, broken, strict=True):
-        line = printable(from_here(f"{_INDENT}{name:<{name_width}}  {one.fact}"))
+        line = printable(from_here(f"{_INDENT}{name:<{name_width}} {one.fact}"))
         yield line if len(line) <= room else f"{line[: room - 4]} ..."
 
 

@@ -20,7 +20,7 @@ lazy from backstay.jobs.backup.destinations import Wiring, promised_to
 lazy from backstay.resolve.signing_keys import signing_keys
 lazy from backstay.runtime.workers import ThreadedWorkers
 
-NOT_RECORDED = "this action was not added to the audit record"
+NOT_RECORDED = "this action was not added to the audit log"
 _SECONDS = 20.0
 
 

@@ -107,8 +107,8 @@ def _image_warnings(host: Host, state: ImageState) -> Iterator[str]:
     for image in state.images:
         if state.answers and image.is_present is None:
             yield (
-                "a pause image is present, but it may not be the version that the container runtime requires. If it "
-                "is not, pods cannot start until the runtime has pulled the required version"
+                "could not verify the version of the pause image; pods may not start until the container runtime "
+                "has pulled the required version"
             )
         if image.is_always_pulled:
             yield (

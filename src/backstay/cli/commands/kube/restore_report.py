@@ -13,7 +13,7 @@ from backstay.cli.output.times import time_plain
 from backstay.kube.compare import MISSING, FieldChange
 from backstay.kube.disks import claim_named_by
 from backstay.kube.export import Left
-from backstay.kube.export.creators import controller_of
+from backstay.kube.export.creators import Creator, controller_of
 from backstay.kube.gitops import gitops_tool
 from backstay.kube.history.whole_state import Gap
 from backstay.kube.restore.additions import STORAGE
@@ -102,11 +102,23 @@ def _deletions(plan: Plan) -> Iterator[str]:
 
 def _kept_objects(plan: Plan) -> Iterator[str]:
     if kept := sum(not step.adaptation and step.has_old_data for step in plan.of(Action.KEEP)):
-        yield f"KEEP    {counted(kept, 'object')} already {plural(kept, 'matches', 'match')} the backup"
-    if awaited := [step for step in plan.steps if step.is_awaited and step.is_expected and step.was_missing]:
-        kinds = Counter(_kind_forms(step.identity) for step in awaited)
-        named = enumerated(counted(count, *forms) for forms, count in kinds.items())
-        yield f"EXPECT  {named} should be recreated by {plural(len(awaited), 'its controller', 'their controllers')}"
+        yield f"KEEP    {counted(kept, 'object')} that already {plural(kept, 'matches', 'match')} the backup"
+    awaited = [step for step in plan.steps if step.is_awaited and step.is_expected and step.was_missing]
+    if with_fallback := [step for step in awaited if _has_fallback(step)]:
+        yield f"{_expected_text(with_fallback)} (if not, backstay will)"
+    if others := [step for step in awaited if not _has_fallback(step)]:
+        yield _expected_text(others)
+
+
+def _has_fallback(step: Step) -> bool:
+    """Check whether the restore creates an awaited object if its controller does not."""
+    return step.creator is Creator.CONTROLLER and not step.is_spared
+
+
+def _expected_text(awaited: Sequence[Step]) -> str:
+    kinds = Counter(_kind_forms(step.identity) for step in awaited)
+    named = enumerated(counted(count, *forms) for forms, count in kinds.items())
+    return f"EXPECT  {named} that {plural(len(awaited), 'its controller', 'their controllers')} should recreate"
 
 
 def _kind_forms(identity: Identity) -> tuple[str, str]:
@@ -269,20 +281,14 @@ def result_text(plan: Plan) -> str:
     added = _added_result(plan)
     whole = sum(step.is_as_in_source for step in plan.steps)
     done = [written for written in plan.writing if written.is_done]
-    lines = [_restored_text(len(done), whole)]
+    clauses = [_restored_text(done, whole)]
     if not plan.writing and outcomes.keys() <= {Outcome.PRESENT} and not any(step.fate for step in plan.steps):
-        lines = ["Nothing to restore."]
-    if patched := sum(step.is_patched for step in done):
-        lines[0] += f" ({patched} patched)"
+        clauses = ["Nothing to restore"]
     if outcomes[Outcome.BY_CONTROLLER]:
-        lines[0] += f"; controllers created {outcomes[Outcome.BY_CONTROLLER]} more"
+        clauses.append(f"controllers created {outcomes[Outcome.BY_CONTROLLER]} more")
     if outcomes[Outcome.NOT_NEEDED]:
-        lines[0] += f"; {outcomes[Outcome.NOT_NEEDED]} skipped"
-    if taken_over := sum(step.why == NOT_RECREATED for step in done):
-        controllers = plural(taken_over, "its controller", "their controllers")
-        lines.append(
-            f"This includes {counted(taken_over, 'object')} that backstay created because {controllers} did not."
-        )
+        clauses.append(f"{outcomes[Outcome.NOT_NEEDED]} skipped")
+    lines = [f"{'; '.join(clauses)}."]
     lines += _volumes(step for step in plan.steps if not step.has_old_data and not step.problem)
     adapted = [step for step in plan.steps if step.adaptation and (step.is_done or step.action is Action.KEEP)]
     lines += _by_reason(adapted, lambda step: step.adaptation)
@@ -305,15 +311,23 @@ def result_text(plan: Plan) -> str:
     return "\n".join([*lines, *_unretained(plan), *_omissions(plan), *_new_addresses(plan)])
 
 
-def _restored_text(restored: int, matching: int) -> str:
-    count = f"{counted(restored, 'object')} restored"
-    if not restored:
-        return count
-    if matching == restored:
-        return f"{count}, {plural(restored, 'verified', 'all verified')} against the backup"
-    if restored == 1:
-        return f"{count}, but it does not match the backup"
-    return f"{count}, of which {matching} {plural(matching, 'matches', 'match')} the backup"
+def _restored_text(done: Sequence[Step], matching: int) -> str:
+    objects = counted(len(done), "object")
+    if not done:
+        return f"Restored {objects}"
+    if patched := sum(step.is_patched for step in done):
+        objects += f" ({patched} patched)"
+    if taken_over := sum(step.why == NOT_RECREATED for step in done):
+        controllers = plural(taken_over, "its controller", "their controllers")
+        if taken_over == len(done):
+            objects += f" that {controllers} did not recreate"
+        else:
+            objects += f", including {taken_over} not recreated by {controllers}"
+    if matching == len(done):
+        return f"Restored and verified {objects}"
+    if len(done) == 1:
+        return f"Restored {objects}, but it does not match the backup"
+    return f"Restored {objects}; {matching} of the {len(done)} {plural(matching, 'matches', 'match')} the backup"
 
 
 def other_losses_text(plan: Plan) -> str:

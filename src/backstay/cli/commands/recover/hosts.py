@@ -92,7 +92,7 @@ def _plan_text(plan: ReplacementPlan) -> str:
         ("Deletes", f"pod {plan.pod}, including the data in its emptyDir or container"),
         ("Changes", f"the template and updateStrategy of {plan.statefulset} (both are restored afterwards)"),
         ("Restarts", "no other pods"),
-        ("Loses", "nothing"),
+        ("Data loss", "none"),
     )
     return f"The data of {plan.pod} was lost with its pod. All other members are healthy.\n\n{pairs(rows)}"
 

@@ -95,7 +95,7 @@ def _capitalized(sentence: str) -> str:
 
 def question(verb: str, other_sources: int = 0, *, in_full: bool) -> str:
     """The question below a plan. It says what -v would add."""
-    others = f" and {counted(other_sources, 'other source')}" if other_sources else ""
+    others = f" and {counted(other_sources, 'other restore source')}" if other_sources else ""
     return f"{verb}?" if in_full else f"{verb}? (-v shows the steps{others})"
 
 
@@ -125,9 +125,9 @@ def _keys_text(keys: int, row: SourceRow | None) -> str:
 def loses_row(row: SourceRow, why_incomplete: str, *, adopts_log: bool, is_reinstalled: bool) -> tuple[str, object]:
     """`why_incomplete` is empty if no acknowledged write is lost."""
     if not why_incomplete:
-        return "Loses", "nothing"
+        return "Data loss", "none"
     lost = loss_text(row, why_incomplete if adopts_log else "")
-    return "Loses", f"{lost}, plus the new cluster's data" if is_reinstalled else lost
+    return "Data loss", f"{lost}, plus the new cluster's data" if is_reinstalled else lost
 
 
 def pki_rows(pki: PkiAction) -> list[tuple[str, object]]:
@@ -141,7 +141,7 @@ def _effects(plan: RecoverPlan | JoinPlan) -> list[tuple[str, object]]:
     is_whole = is_k0s or set(names) == {ETCD, API_SERVER, *CONTROLLERS}
     what = "etcd and the control plane" if is_whole else ", ".join(names)
     kept = ", ".join(str(exchange.kept) for exchange in plan.exchanges)
-    restart = f"{what}, for about {counted(max(1, round(plan.seconds)), 'second')}"
+    restart = f"{what} (about {max(1, round(plan.seconds))} s of downtime)"
     return [
         *unreadable_rows(plan.unreadable),
         ("Restarts", "nothing; start etcd manually afterwards" if plan.start_command else restart),
@@ -196,12 +196,12 @@ def runners_up(rows: Sequence[SourceRow]) -> list[str]:
 def source_text(choice: SourceChoice, *, in_full: bool) -> str:
     """The chosen source, for a distribution that restores the data itself."""
     row = choice.rows[0]
-    lost = "no writes acknowledged by this member"
+    lost = "none (all writes acknowledged by this member are preserved)"
     if choice.why_incomplete:
         lost = loss_text(row, choice.why_incomplete if choice.local.files is not None else "")
     warnings = [notice for notice in choice.notices if not isinstance(notice, Routine)]
     before = [*runners_up(choice.rows), *notes(choice.notices)] if in_full else notes(warnings)
-    return "\n\n".join([*before, pairs([restores_row(row, None), ("Loses", lost)])])
+    return "\n\n".join([*before, pairs([restores_row(row, None), ("Data loss", lost)])])
 
 
 def loss_text(row: SourceRow, why_incomplete: str) -> str:
@@ -248,10 +248,12 @@ def join_plan_text(plan: JoinPlan, *, in_full: bool) -> str:
 
 def join_rows(kept: Sequence[str], losing: Sequence[str]) -> list[tuple[str, object]]:
     """The first rows of a plan in which the `kept` members go on serving. The `losing` ones may have writes of their own."""
-    lost = f"any writes that exist only on {', '.join(losing)}" if losing else "none of the acknowledged writes"
+    lost = "none (all acknowledged writes are preserved)"
+    if losing:
+        lost = f"any writes that exist only on {', '.join(losing)}"
     return [
         ("Restores", f"all keys, copied from the running {plural(len(kept), 'member')} {enumerated(kept)}"),
-        ("Loses", lost),
+        ("Data loss", lost),
     ]
 
 

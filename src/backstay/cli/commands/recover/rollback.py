@@ -13,16 +13,15 @@ from backstay.recover.rollback import OldData, RollbackLoss, greatest_loss, refu
 def loss_rows(losses: Sequence[RollbackLoss]) -> list[tuple[str, object]]:
     """The writes since the recovery, as a row of a plan."""
     if not losses:
-        return [("Loses", "no writes")]
+        return [("Data loss", "none")]
     loss = greatest_loss(losses)
-    kept = "" if loss.writes == 0 else "; the directory that contains them is kept"
-    lost = f"{loss}{kept}"
+    lost = "none" if loss.writes == 0 else f"{loss}; the directory that contains them is kept"
     if all(one.old_data is not OldData.PRESENT for one in losses):
         lost = (
             f"all keys on {', '.join(one.member for one in losses)}, because there was no data there before the "
             "recovery; the recovered data directory stays on disk"
         )
-    return [("Loses", lost)]
+    return [("Data loss", lost)]
 
 
 def key_rows(notices: Sequence[str], unreadable: Sequence[str], *, has_restored_pki: bool) -> list[tuple[str, object]]:
