@@ -73,7 +73,7 @@ def test_a_pasted_kit_is_neither_shown_nor_left_for_the_shell(cli: RepositoryCli
         os.close(theirs)
         while piece := os.read(ours, 65536):
             said += piece
-            if said.endswith(b"Enter to stop): "):
+            if said.endswith(b"Enter to cancel): "):
                 os.write(ours, answers.pop(0) if answers else b"\n")
     os.close(ours)
     assert process.returncode == 0, said

@@ -1,4 +1,4 @@
-"""The golden audit record still opens."""
+"""The golden audit log still opens."""
 
 import tarfile
 from pathlib import Path

@@ -55,7 +55,7 @@ class ScheduledDefragmentation:
         """The scheduled time of the round that waits for its backup."""
         self._trouble: Trouble | None = None
         self.entries: list[Entry] = []
-        """What belongs in the audit record."""
+        """What belongs in the audit log."""
 
     def prepare(self, *, may_wait: bool) -> bool:
         """Claim the round that is due, and return whether it needs a backup. With `may_wait`, another run follows soon."""

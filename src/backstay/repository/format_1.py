@@ -85,7 +85,7 @@ _TIMES_OF_RECOVERY = {"restored": "previous", "last_discarded": "made"}
 
 
 def decode_entry(stored: Values) -> Values:
-    """Translate an audit record entry into the fields of format 2. The caller validates them."""
+    """Translate an audit log entry into the fields of format 2. The caller validates them."""
     values = dict(stored)
     if keys := re.fullmatch(r"([0-9]{1,18}) keys", str(stored.get("level"))):
         values["keys"] = int(keys[1])

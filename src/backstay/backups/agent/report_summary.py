@@ -139,7 +139,7 @@ def caveats(report: Report) -> Iterator[str]:
         if copy.failure is not None:
             yield f"Repository {copy.name} cannot be read, so its backups are not counted: {copy.failure}."
     for name, lost in report.lost.items():
-        yield f"The audit record in {name} is incomplete: {counted(lost, 'file is', 'files are')} missing or corrupt."
+        yield f"The audit log in {name} is incomplete: {counted(lost, 'file is', 'files are')} missing or corrupt."
     if unread := _unread(report):
         read = " and ".join(copy.name for copy in report.status.copies)
         yield f"The policy requires backups in {' and '.join(unread)}, but this report covers only {read}."

@@ -1,4 +1,4 @@
-"""Records an operator's action in the audit record of a cluster. The record is not encrypted, so it gets no names from etcd."""
+"""Records an operator's action in the audit log of a cluster. The record is not encrypted, so it gets no names from etcd."""
 
 import getpass
 from collections.abc import Collection, Mapping, Sequence

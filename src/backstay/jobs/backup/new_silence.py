@@ -1,4 +1,4 @@
-"""Sets or ends the silence of a cluster: in its repositories, in the audit record, and in this host's metrics."""
+"""Sets or ends the silence of a cluster: in its repositories, in the audit log, and in this host's metrics."""
 
 from collections.abc import Mapping, Sequence
 from functools import partial

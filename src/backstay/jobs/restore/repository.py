@@ -102,7 +102,7 @@ def with_bump(options: DataDirOptions, source: StateToRestore | None) -> DataDir
 
 
 def _highest_known_revision(chosen: ChosenState) -> int:
-    """Return the highest revision of any backup of the cluster. The audit record has it for backups that cannot be decrypted."""
+    """Return the highest revision of any backup of the cluster. The audit log has it for backups that cannot be decrypted."""
     repository, cluster = chosen.repository, chosen.state.point.cluster
     last = {(point.lineage, point.writer): point for point in chosen.points if point.cluster == cluster}
     revisions = []

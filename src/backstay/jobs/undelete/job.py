@@ -190,7 +190,7 @@ class RestoreJob:
 
     @contextmanager
     def _recorded(self, plan: Plan) -> Iterator[None]:
-        """Add the objects that the block has written to the audit record, also if it fails."""
+        """Add the objects that the block has written to the audit log, also if it fails."""
         begun = self._caller.clock.now()
         result = errors.Interrupted.kind.code
         try:

@@ -1,4 +1,4 @@
-"""Records a `kube restore` in the audit record, with the number of objects but without their names."""
+"""Records a `kube restore` in the audit log, with the number of objects but without their names."""
 
 from contextlib import suppress
 from datetime import datetime

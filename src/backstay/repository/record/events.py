@@ -75,7 +75,7 @@ def compact_record(repository: Repository, key: SigningKey | None) -> None:
 def _attempt(work: Callable[[], None]) -> bool:
     result = outcome(work)
     if isinstance(result, errors.BackstayError):
-        _log.info("failed to update the audit record: %s", describe_failure(result))
+        _log.info("failed to update the audit log: %s", describe_failure(result))
     return result is None
 
 

@@ -100,7 +100,7 @@ def _append(repository: Repository, cluster: str, entries: Iterable[Mapping[str,
                 break
             files.append(merged)
     except errors.BackstayError as problem:  # the entries are stored, and the next host merges them
-        _log.info("failed to merge the audit record: %s", problem)
+        _log.info("failed to merge the audit log: %s", problem)
 
 
 def read_record(repository: Repository, cluster: str) -> Record:
@@ -255,7 +255,7 @@ def _read(repository: Repository, file: _File) -> _Segment | None:
     except DAMAGE as problem:
         if isinstance(problem, errors.RepositoryNewer) and writer is not None and writer.revoked is None:
             raise
-        _log.info("ignoring a segment of the audit record: %s", problem)
+        _log.info("ignoring a segment of the audit log: %s", problem)
         return None
     if writer.revoked is not None:
         end = _time_of_revocation(repository, writer.key)

@@ -1,4 +1,4 @@
-"""The audit record lists a recovery once, and never infers a rollback from etcd's data."""
+"""The audit log lists a recovery once, and never infers a rollback from etcd's data."""
 
 from dataclasses import replace
 from datetime import UTC, datetime
