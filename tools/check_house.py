@@ -42,9 +42,10 @@ MACHINE_PATH = re.compile(r"(?<![\w.~}*-])/(?:work|root|home/[a-z][\w-]*)/[\w.]"
 ALLOWED_COMMAND = "house: allow-command"
 COMMAND_WITH_VALUE = re.compile(
     r"(?<![\w/.-])(?:(?:sudo|ssh|kubectl|oc|systemctl|journalctl|etcdctl|etcdutl|kubeadm|talosctl|chown|chmod|mkdir|mv|fuser) "
-    r"|backstay (?!does |repository )[a-z])[^`\n;:]*\0|[ (`]--[a-z][a-z-]+ \0"
+    r"|backstay (?!(?:does|did|has|can|cannot|will|no|image|repository|\w+ed|\w+ies) )[a-z])[^`\n;:]*\0"
+    r"|[ (`]--[a-z][a-z-]+ \0"
 )
-"""In an f-string whose values are written as NUL."""
+"""Matches an f-string whose values are replaced with NUL. Sentences such as "backstay cannot ..." are not commands."""
 FILE_STATUS = "src/backstay/runtime/file_status.py"
 PATH_QUESTIONS = {"exists": 0, "is_file": 0, "is_dir": 0, "is_symlink": 0, "glob": 1, "rglob": 1}
 """The methods of `Path` that hide errors, and how many arguments they take."""

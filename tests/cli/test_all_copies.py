@@ -256,7 +256,7 @@ def test_a_deleted_backup_leaves_every_copy_after_a_day_and_all_others_restore(s
     assert not site.with_secret()
     assert dict(before.items() - site.hashes().items()).keys() == set(copies.values())
     assert not list((site.root / "files").glob(f"{copies['files']}*"))
-    assert "already deleted" in site.type(f"delete {leaked} --yes", 5)
+    assert "has already been deleted" in site.type(f"delete {leaked} --yes", 5)
     site.type("run --once")
     site.type("status")
     assert not site.hosts.alerts
@@ -447,7 +447,7 @@ def test_a_short_id_names_a_backup_and_a_hold_names_the_copy_that_is_marked(site
     series, _, number = first.partition("-")
     site.type(f"delete far {site.copies(first)['far']} --yes")
     assert first in site.type(f"delete {series[:8]}-{number} --dry-run -o json")
-    assert "the hold was not added in far" in site.type(f"hold add {first} --reason audit", 3)
+    assert "the hold was not added to the backup in far" in site.type(f"hold add {first} --reason audit", 3)
 
 
 def test_the_removal_of_a_reader_names_the_repositories_that_still_have_it(site: Site) -> None:

@@ -244,7 +244,7 @@ def test_other_hosts_are_named_with_the_command_that_finishes_the_move(copies: T
     said = switch(copies)
     assert "cp2 and standby, until you run the command below" in said.out
     assert ",cp2,standby --start" in said.out
-    assert "maintenance may also be a maintenance host for near" in said.err
+    assert "maintenance may also run maintenance for repository near" in said.err
 
 
 @pytest.mark.extended

@@ -240,7 +240,7 @@ def test_deploying_again_keeps_the_metrics_until_they_are_ended(host: Host) -> N
     unit = host.units / "backstay-etcd.service"
     host.run("deploy", "systemd", "--start", "--metrics-dir", str(host.root))
     assert run(["deploy", "systemd", "--start"], host.environment) == 0
-    assert "the units keep `--metrics-dir" in host.printed()
+    assert "units will continue to use `--metrics-dir" in host.printed()
     assert "--metrics-file" in unit.read_text()
     host.run("deploy", "systemd", "--start", "--metrics-dir", "")
     assert "--metrics-file" not in unit.read_text()

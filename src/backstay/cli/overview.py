@@ -71,7 +71,7 @@ def first_page() -> str:
         [
             *lines,
             "",
-            "Use `backstay lab` for training exercises, `backstay serve` to run an etcd server, and `backstay --help` for help.",
+            "See also `backstay lab` (training), `backstay serve` and `backstay --help`.",
         ]
     )
 

@@ -184,7 +184,8 @@ COPIES_MISSING = FindingKind(
     "different storage systems, one of them off-site. backstay also recommends keeping one copy in object storage "
     "and one in a format that can be read without backstay. This warning is downgraded to a note if at least two "
     "repositories are up to date, or if backstay.toml lists only one repository.",
-    "add a repository with `backstay config add --to REPO`; if one is out of date, run `backstay run --now --cluster NAME`",
+    "add a repository with `backstay config add --to REPO`; if an existing repository is out of date, "
+    "run `backstay run --now --cluster NAME`",
 )
 VERIFICATION_OLD = FindingKind(
     "verification-old",

@@ -129,12 +129,7 @@ class Rollout:
     def _plan(self, setup: Setup) -> Plan:
         setup = _with_needed_variables(setup)
         found = self._ask_hosts(setup)
-        if len({plan.cluster_id for plan in found.values()}) > 1:
-            raise errors.HostsDiffer(
-                "these hosts would back up different etcd clusters under the same name",
-                why=", ".join(f"{name} belongs to cluster {plan.cluster_id:x}" for name, plan in found.items()),
-                next_step="specify hosts from one cluster only; a replacement host must join the cluster first",
-            )
+        _require_one_cluster(found)
         names = dict.fromkeys(name for plan in found.values() for name in plan.repositories)
         facts = {
             name: {host: plan.repositories[name] for host, plan in found.items() if name in plan.repositories}
@@ -204,6 +199,15 @@ def _with_needed_variables(setup: Setup) -> Setup:
         variables=of_repositories(needed_variables(described, setup.variables), cluster.places),
         fallback=of_repositories(needed_variables(described, setup.fallback), cluster.places),
     )
+
+
+def _require_one_cluster(plans: Mapping[str, HostPlan]) -> None:
+    if len({plan.cluster_id for plan in plans.values()}) > 1:
+        raise errors.HostsDiffer(
+            "these hosts would back up different etcd clusters under the same name",
+            why=", ".join(f"{name} belongs to cluster {plan.cluster_id:x}" for name, plan in plans.items()),
+            next_step="specify hosts from one cluster only; a replacement host must join the cluster first",
+        )
 
 
 def _label_of(host: str) -> str:

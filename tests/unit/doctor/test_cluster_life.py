@@ -143,7 +143,7 @@ def test_a_backup_that_was_restored_on_one_host_only_is_not_given_up_without_a_w
     answer = found(alone)
     assert answer.cause == "data-apart"
     assert answer.next_command.startswith("sudo backstay recover --join https://10.0.0.2:2379 ")
-    assert answer.next_command.endswith("this host's data instead, run: sudo backstay recover --from /var/lib/etcd")
+    assert answer.next_command.endswith("to the data on this host, run: sudo backstay recover --from /var/lib/etcd")
 
 
 FATAL = 'time="2026-11-20T18:29:30Z" level=fatal msg="{}"'

@@ -149,7 +149,7 @@ def test_two_fresh_lines_without_a_target_host_are_not_called_old() -> None:
     votes = tuple(Vote(name, "", NOW - 60) for name in ALL_GONE)
     problem = refused(facts(votes=votes))
     assert isinstance(problem, errors.MembersUnaccounted)
-    assert "`--stand-by` was run on cp2 without --for" in problem.why
+    assert "on cp2, because `backstay recover --stand-by` was run there without --for" in problem.why
     assert "is valid for only" not in problem.why
 
 

@@ -85,7 +85,7 @@ HOSTS = Topic(
     name="BackstayHostMissing",
     failing="A backup host for {} has stopped reporting",
     ok="All backup hosts for {} are reporting",
-    ok_text="Resolved on {}: all remaining backup hosts are reporting.\n",
+    ok_text="Resolved on {}: all active backup hosts are reporting.\n",
     left_to_others=timedelta.max,
 )
 BREAKS = Topic(

@@ -17,7 +17,7 @@ KEY_CHANGE = "key-change"
 RECIPIENT = "recipient"
 HOST = "host"
 UNENCRYPTED = "unencrypted"
-COVERAGE = "Only actions run on authorised hosts are logged."
+COVERAGE = "The audit log covers only commands that were run on authorised backup hosts."
 
 
 class Reader(NamedTuple):

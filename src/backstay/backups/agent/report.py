@@ -169,7 +169,7 @@ def make_report(
     spans = spans_until(spans, promises.rpos(), end)
     if None in records.values():  # the backups of that time may be in the repository that does not answer
         spans = [span._replace(is_unknown=True, begin=max(span.begin, since)) for span in spans]
-    gaps = [_span_event(span) for span in spans]
+    gaps = list(map(_span_event, spans))
     of_copies = list(_repository_spans(status, entries, promises, Span(since, end), spans))
     gaps += [
         Event(kind=EventKind.REPOSITORY_GAP, begin=span.begin, end=span.end, repositories=(name,))

@@ -197,7 +197,7 @@ def event_text(event: Event, report: Report) -> str:
             why = f"{counted(event.count, 'attempt')} failed: {reasons}" if event.count else "no attempts were recorded"
             return f"no backup{where} for {length}{' (ongoing)' if event.end == report.until else ''}; {why}"
         case EventKind.UNKNOWN:
-            return f"no complete records for this period ({length})"
+            return f"records are missing or incomplete ({length})"
         case EventKind.FAILED_BACKUP:
             return f"{counted(event.count, 'backup attempt')} failed{where}: {reasons}"
         case EventKind.FAILED_DRILL:

@@ -28,7 +28,7 @@ def describe(assessment: Assessment, secrets: int = 0) -> str:
     """Describe the backup in a phrase without a subject. `secrets` is the number of decrypted Secrets, if it is known."""
     if set(assessment) == {Answer.UNKNOWN}:
         return "keys and certificates not checked"
-    current = {Answer.YES: "up to date when taken", Answer.NO: "may be missing recent writes"}
+    current = {Answer.YES: "current at backup time", Answer.NO: "may be missing recent writes"}
     readable = {
         Answer.YES: "readable",
         Answer.NO: "contains values that cannot be decrypted",

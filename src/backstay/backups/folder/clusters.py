@@ -92,8 +92,8 @@ def foreign_files(clusters: Sequence[Cluster]) -> list[str]:
         more = f" and {len(cluster.files) - _MOST_NAMED} more" if len(cluster.files) > _MOST_NAMED else ""
         verb = "is" if len(cluster.files) == 1 else "are"
         sentences.append(
-            f"{named}{more} {verb} from one cluster ({cluster.name}), but {shown(max(clusters[0].files))} is from "
-            f"another ({clusters[0].name})"
+            f"{named}{more} {verb} from a different cluster ({cluster.name}) than {shown(max(clusters[0].files))} "
+            f"({clusters[0].name})"
         )
     return sentences
 

@@ -104,7 +104,7 @@ def list_backups(call: RepositoryCall, *, cluster: str, expired: bool, archive: 
     nothing = "No backups are marked for deletion." if expired else "No backups yet."
     show_of_first(call, copies, rows, lambda: _as_text(backups, listings, len(copies.names) > 1) or nothing)
     if backups and not call.location and call.output is Format.TABLE and not _is_terminal(call):
-        call.reporting.note(_summary(backups, listings))
+        call.reporting.note(" ".join(_summary(backups, listings)))
     _tell_problems(call, backups, listings, first)
     for problem in listings[first].damage:
         raise problem

@@ -75,7 +75,7 @@ def _audit_parts(report: Report) -> Iterator[str]:
             Cell("KEY", "KEY ID"),
         )
         rows = list(map(_reader_row, report.readers))
-        title = "Who had access to the backups:\n" if is_screen() else ""
+        title = "Keys with access to the backups:\n" if is_screen() else ""
         yield title + columns(header, rows, optional=("KEY ID",))
     if report.actions:
         done = [(time_cell(action.time), action.actor, action_text(action)) for action in report.actions]

@@ -123,7 +123,7 @@ def _cluster_text(cluster: ClusterStatus, *, verbose: bool) -> str:
     elif _has_further_steps(problems):
         parts.append("Use -v to show the next step for each problem.")
     elif notes := len(cluster.findings) - len(cluster.troubles):
-        parts.append(f"Use -v to show {counted(notes, 'recommendation')} for safer backups.")
+        parts.append(f"Use -v to show {counted(notes, 'recommendation')}.")
     return "\n\n".join(filter(None, parts))
 
 

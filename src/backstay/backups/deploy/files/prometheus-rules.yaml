@@ -111,7 +111,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.cluster }}{{ with $labels.config }} ({{ . }}){{ end }}: backups have been unable to read from etcd for 5 minutes"
+          summary: "{{ $labels.cluster }}{{ with $labels.config }} ({{ . }}){{ end }}: backstay has been unable to read from etcd for 5 minutes"
           description: "backstay retries automatically. Run `backstay doctor` on a control-plane node to diagnose the cause."
           runbook_url: https://docs.example/backstay/guide/runbooks/#backstayclusterunreadable
       - alert: BackstayCopyDown

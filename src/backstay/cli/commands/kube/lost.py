@@ -29,7 +29,7 @@ from backstay.runtime.malloc import keep_small_blocks
 from backstay.telemetry import Reporter, SilentReporter
 from backstay.text.plural import counted
 lazy from backstay.backups.deletions.summary import DeletionSummary, ListedDeletion
-lazy from backstay.cli.commands.kube.restore_report import gap_plain
+lazy from backstay.cli.commands.kube.restore_data import gap_plain
 lazy from backstay.cli.output import object_changes as render
 lazy from backstay.cli.output.deletions import deletion_lines, summary_plain
 lazy from backstay.cli.output.json_yaml import Plain

@@ -1,21 +1,21 @@
-"""The plan and the result of `kube restore`, as text for people and as data."""
+"""The plan and the result of `kube restore`, as text."""
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from datetime import datetime
 
-from backstay.cli.commands.kube.field_changes import field_lines, without_secrets
-from backstay.cli.output.json_yaml import Plain
+from backstay.cli.commands.kube.field_changes import field_lines
+from backstay.cli.commands.kube.restore_data import (
+    shown_fields,
+)
 from backstay.cli.output.line_wrap import wrapped_lines
 from backstay.cli.output.object_changes import value_text
 from backstay.cli.output.tables import printable
-from backstay.cli.output.times import time_plain
-from backstay.kube.compare import MISSING, FieldChange
+from backstay.kube.compare import FieldChange
 from backstay.kube.disks import claim_named_by
 from backstay.kube.export import Left
 from backstay.kube.export.creators import Creator, controller_of
 from backstay.kube.gitops import gitops_tool
-from backstay.kube.history.whole_state import Gap
 from backstay.kube.restore.additions import STORAGE
 from backstay.kube.restore.namespace_copy import NamespaceCopy
 from backstay.kube.restore.other_losses import summary
@@ -105,7 +105,8 @@ def _kept_objects(plan: Plan) -> Iterator[str]:
         yield f"KEEP    {counted(kept, 'object')} that already {plural(kept, 'matches', 'match')} the backup"
     awaited = [step for step in plan.steps if step.is_awaited and step.is_expected and step.was_missing]
     if with_fallback := [step for step in awaited if _has_fallback(step)]:
-        yield f"{_expected_text(with_fallback)} (if not, backstay will)"
+        yield _expected_text(with_fallback)
+        yield "        Any that are not recreated will be restored from the backup."
     if others := [step for step in awaited if not _has_fallback(step)]:
         yield _expected_text(others)
 
@@ -118,7 +119,7 @@ def _has_fallback(step: Step) -> bool:
 def _expected_text(awaited: Sequence[Step]) -> str:
     kinds = Counter(_kind_forms(step.identity) for step in awaited)
     named = enumerated(counted(count, *forms) for forms, count in kinds.items())
-    return f"EXPECT  {named} that {plural(len(awaited), 'its controller', 'their controllers')} should recreate"
+    return f"EXPECT  {named} to be recreated by {plural(len(awaited), 'its controller', 'their controllers')}"
 
 
 def _kind_forms(identity: Identity) -> tuple[str, str]:
@@ -322,7 +323,7 @@ def _restored_text(done: Sequence[Step], matching: int) -> str:
         if taken_over == len(done):
             objects += f" that {controllers} did not recreate"
         else:
-            objects += f", including {taken_over} not recreated by {controllers}"
+            objects += f", including {taken_over} that {controllers} did not recreate"
     if matching == len(done):
         return f"Restored and verified {objects}"
     if len(done) == 1:
@@ -351,22 +352,6 @@ def other_losses_text(plan: Plan) -> str:
         lines += [f"  {command}" for _, command in losses.withheld[:_MOST_LISTED]]
         lines += _unlisted(losses.withheld)
     return "\n".join(lines)
-
-
-def other_losses_plain(plan: Plan) -> Plain:
-    """What is missing outside the selection, as data."""
-    if (losses := plan.other_losses) is None:
-        return None
-
-    def name(identity: Identity) -> dict[str, Plain]:
-        return {"resource": identity.group_resource, "namespace": identity.namespace, "name": identity.name}
-
-    return {
-        "objects": [name(obj.identity) for obj in losses.objects],
-        "sameAccident": losses.is_same_accident,
-        "remedy": losses.command,
-        "withheld": [{**name(identity), "remedy": command} for identity, command in losses.withheld],
-    }
 
 
 def _new_addresses(plan: Plan) -> Iterator[str]:
@@ -407,103 +392,11 @@ def warnings_of(plan: Plan, copy: NamespaceCopy | None) -> Iterator[str]:
             yield f"{reference} still refers to the original, not to the restored copy, in these fields: {_named(paths)}"
 
 
-def gap_plain(gap: Gap | None, now: datetime) -> Plain:
-    """The time whose changes may be missing, as data."""
-    return None if gap is None else {"since": time_plain(gap.since), "until": time_plain(gap.until or now)}
-
-
-def added_plain(plan: Plan) -> list[Plain]:
-    """The added objects as data."""
-    return [
-        {
-            "action": "delete" if addition.is_pruned else "keep",
-            "resource": addition.identity.group_resource,
-            "namespace": addition.identity.namespace,
-            "name": addition.identity.name,
-            "why": addition.why,
-            "deleted": addition.is_gone,
-        }
-        for addition in plan.added
-    ]
-
-
-def obstacles_plain(plan: Plan) -> list[Plain]:
-    """The objects in the way as data."""
-    return [
-        {
-            "action": "replace" if obstacle.is_allowed else "keep",
-            "resource": obstacle.identity.group_resource,
-            "namespace": obstacle.identity.namespace,
-            "name": obstacle.identity.name,
-            "reason": obstacle.kind.value,
-            "why": obstacle.why,
-            "pods": [text(pod, "metadata", "name") for pod in obstacle.pods],
-            "displacedVolume": obstacle.displaced_volume,
-            "gone": obstacle.is_gone,
-        }
-        for obstacle in plan.obstacles
-    ]
-
-
 def displacement_text(volume: str) -> str:
     """What a person must know about the volume of a replaced claim."""
     return printable(
         f"volume {volume} belonged to the replaced PVC and may contain newer data, so it is kept with reclaim policy Retain"
     )
-
-
-def lacks_plain(plan: Plan) -> list[Plain]:
-    """What the restored objects lack, as data."""
-    return [
-        {
-            "kind": lack.reference.kind,
-            "namespace": lack.reference.namespace,
-            "name": lack.reference.name,
-            "neededBy": str(lack.user),
-            "why": lack.why,
-            "remedy": lack.remedy,
-        }
-        for lack in plan.lacks
-    ]
-
-
-def plan_plain(plan: Plan, *, is_verified: bool) -> list[Plain]:
-    """All steps as data. A plan that has not run has no outcomes."""
-    return [
-        {
-            "action": step.action.value,
-            "resource": step.identity.group_resource,
-            "namespace": step.identity.namespace,
-            "name": step.identity.name,
-            "why": step.why,
-            "fields": [_field(field) for field in _shown(step, step.fields)],
-            "fixedFields": [_field(field) for field in _shown(step, step.fixed_fields)],
-            "patchedFields": [_field(field) for field in _shown(step, step.patched_fields)],
-            "refusal": step.refusal,
-            "problem": step.problem,
-            "outcome": step.outcome.value if is_verified else "",
-            "held": step.held,
-            "volume": step.fate.name.lower() if step.fate is not None else "",
-            "data": step.fate.data.value if step.fate is not None else "",
-            "leftOut": step.is_left_out,
-            "needed": step.is_dependency,
-            "adaptation": step.adaptation,
-            "remedy": step.remedy,
-            "unretained": step.unretained,
-            "newAddresses": [change._asdict() for change in step.new_addresses],
-            "formerUids": [str(uid) for uid in step.former_uids],
-        }
-        for step in plan.steps
-    ]
-
-
-def _shown(step: Step, fields: Sequence[FieldChange]) -> Sequence[FieldChange]:
-    return without_secrets(step.identity, fields, step.stored, step.living, step.unpatched)
-
-
-def _field(field: FieldChange) -> Plain:
-    values = (("before", field.before), ("after", field.after))
-    return {"path": field.path, **{name: value for name, value in values if value is not MISSING}}
 
 
 def _by_kind(steps: Sequence[Step]) -> Iterator[str]:
@@ -525,7 +418,7 @@ def _differing(steps: Sequence[Step]) -> Iterator[str]:
 
 def _step_lines(step: Step) -> Iterator[str]:
     """An object, and the first fields that differ."""
-    fields = _shown(step, step.fields)
+    fields = shown_fields(step, step.fields)
     said = [f"{printable(field.path)}: {value_text(field.before)} -> {value_text(field.after)}" for field in fields[:3]]
     if len(fields) > len(said):
         said.append(f"and {len(fields) - len(said)} more")
@@ -534,19 +427,19 @@ def _step_lines(step: Step) -> Iterator[str]:
 
 def _overwrite_lines(step: Step) -> Iterator[str]:
     yield f"  {_title(step)}"
-    yield from field_lines([FieldChange(path, now, wanted) for path, wanted, now in _shown(step, step.fields)])
+    yield from field_lines([FieldChange(path, now, wanted) for path, wanted, now in shown_fields(step, step.fields)])
 
 
 def _patch_lines(steps: Sequence[Step]) -> Iterator[str]:
     for step in steps[:_MOST_NAMED]:
         yield f"  {_title(step)}"
-        yield from field_lines(_shown(step, step.patched_fields))
+        yield from field_lines(shown_fields(step, step.patched_fields))
     yield from _more(steps)
 
 
 def _fixed_lines(step: Step) -> Iterator[str]:
     yield f"  {_title(step)}"
-    yield from field_lines(_shown(step, step.fixed_fields))
+    yield from field_lines(shown_fields(step, step.fixed_fields))
     if step.refusal:
         yield f"    {printable(step.refusal.partition(chr(10))[0])}"
     if step.remedy and step.prospect is None:

@@ -7,6 +7,7 @@ from typing import Self
 import click
 
 from backstay import errors
+from backstay.cli.commands.kube import restore_data
 from backstay.cli.commands.kube import restore_report as report
 from backstay.cli.commands.kube.restore_report import cautions, plan_text, question
 from backstay.cli.context import Call
@@ -155,17 +156,17 @@ class Screens:
             "server": job.api.access.server,
             "context": job.api.access.context,
             "warnings": [*self._warnings],
-            "gap": report.gap_plain(job.choice.gap, self._call.now()),
+            "gap": restore_data.gap_plain(job.choice.gap, self._call.now()),
             "undo": job.undo_command,
-            "objects": report.plan_plain(plan, is_verified=is_verified),
+            "objects": restore_data.plan_plain(plan, is_verified=is_verified),
             "earlierUndo": [earlier.command for earlier in job.earlier_undos],
-            "inTheWay": report.obstacles_plain(plan),
+            "inTheWay": restore_data.obstacles_plain(plan),
             "retainedVolumes": [*plan.retained],
             "replaceCommand": plan.next_command,
             "wholeCommand": plan.whole_command or plan.next_command,
-            "added": report.added_plain(plan),
-            "lacks": report.lacks_plain(plan),
-            "stillMissing": report.other_losses_plain(plan),
+            "added": restore_data.added_plain(plan),
+            "lacks": restore_data.lacks_plain(plan),
+            "stillMissing": restore_data.other_losses_plain(plan),
         }
 
 

@@ -25,7 +25,7 @@ def plan_text(plan: ClusterPlan, *, in_full: bool) -> str:
     """The plan for all hosts."""
     rows = [(host.host, host.member or "-", state_cell(host.state), _action_text(host)) for host in plan.hosts]
     rows += [
-        ("-", name, "gone", "leaves the cluster")
+        ("-", name, state_cell("gone"), "leaves the cluster")
         for name in plan.gone
         if all(name != host.member for host in plan.hosts)
     ]

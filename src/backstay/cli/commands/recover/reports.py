@@ -325,7 +325,7 @@ def _title_in(report: RecoverReport) -> str:
 def backup_rows(backups: Sequence[str], *, in_full: bool) -> list[tuple[str, object]]:
     """The row about the new backups, if there are any. Each is given as REPO@BACKUP."""
     repositories = dict.fromkeys(backup.partition("@")[0] for backup in backups)
-    destinations = f"to {plural(len(repositories), 'repository', 'repositories')} {enumerated(repositories)}"
+    destinations = f"a new backup was saved to {plural(len(repositories), 'repository', 'repositories')} {enumerated(repositories)}"
     return [("Backed up", ", ".join(backups) if in_full else destinations)] if backups else []
 
 
