@@ -24,7 +24,7 @@ from tests.support.harness import peers
 
 GOAL_MIB = 200
 _TRANSACTION_BYTES, _MOST_OPERATIONS = 500_000, 100
-_PATIENCE_SECONDS = 1800.0
+_WAIT_SECONDS = 1800.0
 
 
 def main(arguments: Sequence[str]) -> int:
@@ -86,7 +86,7 @@ def _follow(command: Sequence[str], is_done: Callable[[], bool]) -> tuple[float,
     with subprocess.Popen(command, stdout=subprocess.DEVNULL) as follower:
         try:
             while not is_done():
-                if follower.poll() is not None or time.monotonic() - begun > _PATIENCE_SECONDS:
+                if follower.poll() is not None or time.monotonic() - begun > _WAIT_SECONDS:
                     raise BenchFailed("the archive did not catch up")
                 for _ in range(100):
                     private = max(private, memory(follower.pid)[0])

@@ -44,7 +44,7 @@ def _findings(cause: str) -> Iterator[str]:
         yield ""
         yield "| log message | solution |"
         yield "|---|---|"
-        yield from (f"| {_quoted(row.says)} | {_sentences(row.remedy)} |" for row in rows)
+        yield from (f"| {_quoted(row.phrases)} | {_sentences(row.remedy)} |" for row in rows)
     yield ""
 
 

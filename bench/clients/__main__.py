@@ -23,7 +23,7 @@ from tests.support.harness import peers
 JOBS = Path(__file__).with_name("jobs.py")
 PAGE = Path(__file__).resolve().parents[2] / "docs" / "guide" / "client.md"
 NAMES = ("backstay", "etcd3", "aetcd", "etcd3gw")
-PATIENCE_SECONDS = 20.0
+WAIT_SECONDS = 20.0
 TITLES = {
     "write": "write a key and read it back",
     "prefix": "read all keys with a prefix",
@@ -95,7 +95,7 @@ def restarted(etcd: EtcdProcess, lines: queue.Queue[str]) -> str:
     etcd.etcdctl("put", "events/after", "first-after")
     while True:
         try:
-            line = lines.get(timeout=PATIENCE_SECONDS)
+            line = lines.get(timeout=WAIT_SECONDS)
         except queue.Empty:
             return "hangs without an error"
         if line == "first-after":

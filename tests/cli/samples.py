@@ -12,7 +12,7 @@ from backstay.resolve.connection_options import ConnectionSettings
 
 SUMMARIES = {"snapshot": "Save, check and restore snapshots"}
 TABLE = (
-    CommandRow("look", Section.LOOK_INSIDE, "Look at what was given", "tests.cli.samples"),
+    CommandRow("look", Section.INSPECT, "Look at what was given", "tests.cli.samples"),
     CommandRow("snapshot status", Section.SNAPSHOTS, "Do as etcd does", "tests.cli.sample_etcd"),
 )
 

@@ -16,7 +16,7 @@ from backstay.backups.create import create
 from backstay.backups.plain.destination import Destination, examine
 from backstay.backups.plain.ledger import digest_of
 from backstay.blobs.local import LocalStore
-from backstay.formats.comparison import Comparison, Outcome
+from backstay.formats.comparison import Comparison, ComparisonResult
 from backstay.formats.recovery_record import RecoveryRecord
 from backstay.history import break_holds
 from backstay.history.break_check import BreakCheck
@@ -287,7 +287,7 @@ def test_a_loss_of_keys_that_no_fingerprint_has_is_noticed(cli: RepositoryCli) -
 
 
 def test_an_upgrade_leaves_no_backup_of_the_earlier_release_behind() -> None:
-    comparisons = (None, None, None, Comparison(Outcome.CONTINUES, "a-3", "0c5be1", 1))
+    comparisons = (None, None, None, Comparison(ComparisonResult.CONTINUES, "a-3", "0c5be1", 1))
     backups = [
         StoredBackup(f"a-{number}", "a", "host", datetime(2030, 1, number, tzinfo=UTC), comparison)
         for number, comparison in enumerate(comparisons, 1)

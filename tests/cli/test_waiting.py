@@ -33,7 +33,7 @@ def test_slow_work_without_a_known_total_shows_progress(
     with said.waiting("counting"):
         pass
     assert capsys.readouterr().err == ""
-    monkeypatch.setattr(reporter, "PATIENCE_SECONDS", 0.0)
+    monkeypatch.setattr(reporter, "WAIT_SECONDS", 0.0)
     with said.waiting("counting"):
         until(lambda: not any(isinstance(each, threading.Timer) for each in threading.enumerate()))
     assert json.loads(capsys.readouterr().err)["phase"] == "counting"
@@ -56,7 +56,7 @@ def test_streamed_output_shows_progress_between_items(monkeypatch: pytest.Monkey
 
     waiting_drawn = threading.Event()
     shown: list[str] = []
-    monkeypatch.setattr(progress, "PATIENCE_SECONDS", 0.001)
+    monkeypatch.setattr(progress, "WAIT_SECONDS", 0.001)
     monkeypatch.setattr(Reporting, "watch", lambda self: Drawn())
     for each in progress.awaited(found(), Reporting(), "comparing"):
         shown.append(each)

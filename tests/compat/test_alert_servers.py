@@ -13,13 +13,13 @@ from backstay.backups.agent.alert_delivery import send
 from backstay.backups.agent.alert_formats import Message
 from backstay.backups.agent.alert_receivers import read_receiver
 from backstay.backups.agent.alerts import BACKUPS, CHECKS, REMIND_AFTER, Alarm
-from backstay.backups.agent.problems import Problem, Trouble
+from backstay.backups.agent.problems import Problem, ProblemSet
 from backstay.durable import LocalDisk
 from backstay.runtime.clock import SystemClock
 from tests.support.harness import peers
 from tests.support.services.alert_servers import SENDER, Alertmanager, Postfix
 
-FAILS = Trouble.of([Problem(copy="far", code="storage-unreachable", evidence="it is down")])
+FAILS = ProblemSet.of([Problem(copy="far", code="storage-unreachable", evidence="it is down")])
 
 
 def test_postfix_takes_a_complete_mail_from_the_sender_that_it_knows_and_a_refusal_is_reported() -> None:
@@ -47,21 +47,21 @@ def test_alertmanager_fires_each_trouble_until_it_ends(tmp_path: Path, monkeypat
             Alarm(read_receiver(server.address), tmp_path / f"alert-{topic.name}", "shop", LocalDisk(), topic)
             for topic in (BACKUPS, CHECKS)
         )
-        backups.tell(FAILS, now, {})
-        checks.tell(FAILS, now, {})
-        backups.tell(None, now + REMIND_AFTER, {})
+        backups.send(FAILS, now, {})
+        checks.send(FAILS, now, {})
+        backups.send(None, now + REMIND_AFTER, {})
         firing = server.firing()
         assert sorted(alert["labels"]["alertname"] for alert in firing) == [BACKUPS.name, CHECKS.name]
         assert all("far: it is down" in alert["annotations"]["description"] for alert in firing)
         assert all(
             datetime.fromisoformat(alert["endsAt"]) > now + REMIND_AFTER + timedelta(hours=1) for alert in firing
         )
-        backups.tell(Trouble(), now + REMIND_AFTER, {})
+        backups.send(ProblemSet(), now + REMIND_AFTER, {})
         assert [alert["labels"]["alertname"] for alert in server.firing()] == [CHECKS.name]
     with server:  # it forgets its alerts when it restarts
         checks = Alarm(read_receiver(server.address), tmp_path / f"alert-{CHECKS.name}", "shop", LocalDisk(), CHECKS)
-        checks.tell(None, now + timedelta(minutes=1), {})
+        checks.send(None, now + timedelta(minutes=1), {})
         assert [alert["labels"]["alertname"] for alert in server.firing()] == [CHECKS.name]
         monkeypatch.setattr(SystemClock, "now", lambda _: datetime.now(UTC) + timedelta(minutes=1))
-        checks.tell(Trouble(), now + timedelta(minutes=2), {})
+        checks.send(ProblemSet(), now + timedelta(minutes=2), {})
         assert not server.firing(), "although the clock of this host is ahead"

@@ -203,7 +203,7 @@ def test_03_every_address_shows_the_same_in_a_fresh_browser(
 def test_the_flag_on_the_ruler_is_moved_by_mouse_and_by_arrow_keys(
     console: ConsoleClient, page: Page, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(server, "PATIENCE_SECONDS", 0)  # every page is slow
+    monkeypatch.setattr(server, "WAIT_SECONDS", 0)  # every page is slow
     page.go(f"{console.base}/prod/objects?ns=staging")
     newest = page.evaluate("document.querySelector('.when b').textContent")
     page.drag(".slide [type=range]", 1, 0.1)

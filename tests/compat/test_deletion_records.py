@@ -11,7 +11,7 @@ from urllib.parse import unquote
 
 import pytest
 
-from backstay.backups.deletions.look import DeletionWatch
+from backstay.backups.deletions.scanner import DeletionWatch
 from backstay.etcd import Client, ConnectionOptions
 from tests.support.backups.timer_hosts import TimerHosts, timer_hosts
 from tests.support.console.console_pages import follow
@@ -252,7 +252,7 @@ def test_a_restore_with_a_raised_revision_ends_a_deletion_although_the_counts_ar
     etcd.start()
     watch = DeletionWatch(hosts.root / "cp1", "etcd")
     watch.inventory = watch.inventory._replace(cluster_id=cluster.client.maintenance.status().header.cluster_id)
-    watch.look(cluster.client, hosts.now(), None, 0.5)
+    watch.scan(cluster.client, hosts.now(), None, 0.5)
     assert [(one.name, one.is_back) for one in watch.log.deletions] == [("production", True)]
 
 

@@ -262,7 +262,7 @@ def test_a_member_that_crashes_after_its_turn_is_alerted_without_a_long_wait(
 
     monkeypatch.setattr(Maintenance, "defragment", crashing)
     monkeypatch.setattr(online, "CATCHING_UP_SECONDS", 2)
-    monkeypatch.setattr(online, "PATIENCE_SECONDS", 30)
+    monkeypatch.setattr(online, "WAIT_SECONDS", 30)
     hosts.type("run", "--once")
     assert any("is now unreachable" in alert["text"] for alert in hosts.alerts)
     assert len(fragmented(cluster)) == 2

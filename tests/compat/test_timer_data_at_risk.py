@@ -227,7 +227,7 @@ def test_a_run_publishes_its_deadline_when_it_starts_and_when_it_ends(
         assert "backstay_last_success_timestamp_seconds" in file.read_text()
         during.append(allowed())
 
-    monkeypatch.setattr("backstay.daemon.agent_run.AgentRun.look_for_deletions", look)
+    monkeypatch.setattr("backstay.daemon.agent_run.AgentRun.check_deletions", look)
     hosts.must("run", "--once", "--metrics-file", file)
     assert (during, allowed()) == ([timedelta(hours=4, minutes=2)], timedelta(minutes=2))
     for schedule, minutes in (("*/5 * * * *", 5), ("@hourly", 60), ("0 2 * * *", 25 * 60)):

@@ -63,7 +63,7 @@ def transports(request: pytest.FixtureRequest, tmp_path: Path) -> Transports:
     async def served(journal: HeldJournal | None = None) -> AsyncIterator[Pair]:
         if more == "gate":  # as with the journal in Rust
             journal = journal or QuickJournal()
-            journal.gate = native.extension.Gate()
+            journal.watermark = native.extension.Watermark()
         listener = certificates.listener() if certificates else Listener("127.0.0.1", 0)
         async with serving(journal=journal, listeners=[listener], native=is_native) as served:
             open_channel = certificates.channel if certificates else grpc.aio.insecure_channel

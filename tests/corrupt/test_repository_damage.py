@@ -79,7 +79,7 @@ def what_is_read(small: SmallRepository, store: MemoryStore) -> frozenset[tuple[
     """What the newest point gives; None when it refuses."""
     try:
         repository = open_repository(store, (small.place.operator,))
-        points = read_catalogue(repository).require_sound().points
+        points = read_catalogue(repository).require_intact().points
         return frozenset(record.element for record in PointReader(repository, points[-1]).everything())
     except errors.BackstayError as problem:
         assert problem.kind in DECLARED, problem

@@ -13,7 +13,7 @@ from datetime import UTC, datetime
 
 import backstay.backups.agent.plain_destination
 import backstay.backups.agent.repository_destination
-import backstay.backups.agent.troubles  # noqa: F401
+import backstay.backups.agent.run_problems  # noqa: F401
 from backstay.cli.app import run
 from backstay.cluster import etcd_binary
 from backstay.runtime.clock import SystemClock

@@ -81,7 +81,7 @@ def copied(store: BlobStore) -> MemoryStore:
 def assert_every_listed_point_is_rebuilt(repo: SampleRepository, store: BlobStore) -> int:
     """Every point that is listed reaches `rebuilt`; returns how many there are."""
     repository = open_repository(store, (repo.operator,))
-    catalogue = read_catalogue(repository).require_sound()
+    catalogue = read_catalogue(repository).require_intact()
     verified = verify(
         repository, catalogue, catalogue.points, Level.REBUILT,
         spill=Path("/tmp"), entropy=repo.entropy, progress=SilentProgress(),

@@ -31,7 +31,7 @@ repositories = ["near", "far"]
 def opens_all(place: Path, key: Path) -> bool:
     repository = open_repository(LocalStore(place), read_identities(key.read_text(), key.name))
     try:
-        return len([facts_of(repository, point) for point in read_catalogue(repository).require_sound().points]) == 2
+        return len([facts_of(repository, point) for point in read_catalogue(repository).require_intact().points]) == 2
     except errors.KeyUnavailable:
         return False
 

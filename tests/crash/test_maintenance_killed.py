@@ -277,7 +277,7 @@ def test_stale_listings_delete_nothing_that_a_point_needs(seed: int) -> None:
         repo.pass_time(hours=source.choice((1, 30, 300)))
     settled = copied_whole(stale, repo)
     repo.store = settled
-    listed = {each.id for each in read_catalogue(repo.repository()).require_sound().points}
+    listed = {each.id for each in read_catalogue(repo.repository()).require_intact().points}
     for name in listed & repo.held.keys():
         point = next(each for each in repo.catalogue().points if each.id == name)
         assert repo.elements(point) == repo.held[name][0]

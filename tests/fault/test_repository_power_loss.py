@@ -35,7 +35,7 @@ def rebuilt(repo: SampleRepository, directory: Path) -> int:
         repository = open_repository(LocalStore(directory), (repo.operator,))
     except BackstayError:
         return 0
-    points = read_catalogue(repository).require_sound().points
+    points = read_catalogue(repository).require_intact().points
     catalogue = read_catalogue(repository)
     verified = verify(
         repository, catalogue, points, Level.REBUILT,

@@ -41,7 +41,7 @@ def test_a_golden_repository_verifies_and_restores_as_on_its_first_day(
     expected: list[dict[str, Any]] = json.loads((unpacked / "expected.json").read_text())[encryption]
     identities = read_identities((unpacked / "identity").read_text(), "identity")
     repository = open_repository(LocalStore(unpacked / encryption), identities)
-    catalogue = read_catalogue(repository).require_sound()
+    catalogue = read_catalogue(repository).require_intact()
     assert [point.id for point in catalogue.points] == [each["id"] for each in expected]
     verified = verify(
         repository, catalogue, catalogue.points, Level.REBUILT,

@@ -247,13 +247,13 @@ class Administrator:
 
     def _choose(self, host: Host, options: Sequence[str], entries: Sequence[Sequence[str]]) -> None:
         self._referee.require(len(entries) > 1, "best: a choice does not have a command for each state")
-        reachable = [entry for entry in entries if self._look_at(host, entry)]
+        reachable = [entry for entry in entries if self._inspect(host, entry)]
         self.has_chosen = True
         if reachable:
             entry = self._cluster.chance.choice(reachable)
             self._recover(host, [*entry, *_without(options, "--from", "--at", "--roll-forward", *entry)])
 
-    def _look_at(self, host: Host, entry: Sequence[str]) -> bool:
+    def _inspect(self, host: Host, entry: Sequence[str]) -> bool:
         """Tell the referee what an entry offers. Returns False if its repository is not mounted."""
         key = ["--identity", self._shell.key] if self._shell.key.exists() else []
         plan = self._shell.type(host, "recover", *entry, *key, "--plan")
@@ -269,7 +269,7 @@ class Administrator:
         elif code == "source-unclear" and "--at" not in entry:  # a whole repository, which needed the key
             for inner in _commands_in(plan.error["next"]):
                 if "--at" in inner:
-                    self._look_at(host, inner)
+                    self._inspect(host, inner)
         return code != "repository-missing"
 
     def _keep_serving_data(self, host: Host) -> None:

@@ -16,7 +16,7 @@ from typing import Any
 
 from tests.support.hosts.kubelet import MORTAL
 
-_PATIENCE_SECONDS = 400
+_WAIT_SECONDS = 400
 
 
 @dataclass(frozen=True)
@@ -48,7 +48,7 @@ class Process:
         self._out.touch()
         self._err.touch()
         connection = self._opened.enter_context(socket.socket(socket.AF_UNIX))
-        connection.settimeout(_PATIENCE_SECONDS)
+        connection.settimeout(_WAIT_SECONDS)
         connection.connect(address)
         connection.sendall(json.dumps({**request, "out": str(self._out), "err": str(self._err)}).encode() + b"\n")
         self._answers = self._opened.enter_context(connection.makefile())

@@ -357,7 +357,7 @@ class Life:
         if stored == self._checked:
             return
         self._checked, repository = stored, self.place.repository()
-        points = read_catalogue(repository).require_sound().points
+        points = read_catalogue(repository).require_intact().points
         timeline = Timeline(repository, points)
         listed = {item for span in archived_spans(timeline) for item in items_of(span)}
         backups = self._items_of_backups(timeline)

@@ -166,7 +166,7 @@ class AttackedRepository(MaintainedRepository):
     def assert_nothing_vanished(self) -> None:
         """Every true point is listed, or named as one that is about to go."""
         opened = self.opened(readable=False)
-        there = read_catalogue(opened).require_sound()
+        there = read_catalogue(opened).require_intact()
         told = {each.id for each in (*there.points, *read_marked_points(opened, there))}
         vanished = {each.id for each in self.true_points()} - told
         assert not vanished, vanished
@@ -174,7 +174,7 @@ class AttackedRepository(MaintainedRepository):
     def assert_comes_back(self) -> None:
         """With everything brought back that can be, each true point gives what the cluster held."""
         opened = self.opened()
-        there = read_catalogue(opened).require_sound()
+        there = read_catalogue(opened).require_intact()
         going = recallable(there, stored_runs(opened))
         if going:
             undelete(opened, there, going, "test", _MAINTAINER, now=self.now, clock=self.clock)

@@ -43,7 +43,7 @@ class LockedDeployment(SimulatedDeployment):
         )
 
     def points(self, name: str) -> tuple[Manifest, ...]:
-        return read_catalogue(self.repositories[name].repository()).require_sound().points
+        return read_catalogue(self.repositories[name].repository()).require_intact().points
 
     def live(self, days: float, memory: RunMemory | None = None) -> tuple[RunMemory, list[AgentReport]]:
         memory, reports = memory or RunMemory(), []

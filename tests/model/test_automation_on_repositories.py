@@ -53,7 +53,7 @@ def test_old_backups_are_marked_and_swept_and_the_rest_can_be_restored(tmp_path:
             swept += near.swept
         world.sleep(max((run.next_start - world.now()).total_seconds(), 0) // 60 * 60 + 60)
     repository = deployment.repositories["near"].repository()
-    catalogue = read_catalogue(repository).require_sound()
+    catalogue = read_catalogue(repository).require_intact()
     assert marked > 20
     assert swept > 0
     assert len(catalogue.points) + marked == made
@@ -97,7 +97,7 @@ def test_three_days_with_real_repositories(tmp_path: Path) -> None:
     assert statuses == {ExitStatus.OK, ExitStatus.WARNINGS, ExitStatus.SOURCE_UNREACHABLE}
     for name, place in deployment.repositories.items():
         repository = place.repository()
-        catalogue = read_catalogue(repository).require_sound()
+        catalogue = read_catalogue(repository).require_intact()
         assert len(catalogue.points) > 60
         verified = verify(
             repository, catalogue, catalogue.points[-3:], Level.REBUILT,

@@ -17,7 +17,7 @@ from typing import NamedTuple
 import pytest
 
 from backstay.formats.break_kind import BreakKind
-from backstay.formats.comparison import Comparison, Outcome, series_of
+from backstay.formats.comparison import Comparison, ComparisonResult, series_of
 from backstay.formats.membership import Member
 from backstay.formats.recovery_record import RecoveryRecord
 from backstay.history.break_check import BreakCheck
@@ -425,9 +425,9 @@ class World:
         ]
         lost = self.chance.choice(originals)
         is_compared = lost.id not in self.waiting()
-        if lost.comparison.outcome is Outcome.NOT_COMPARED and not is_compared:
+        if lost.comparison.outcome is ComparisonResult.NOT_COMPARED and not is_compared:
             self.gone += 1  # in case that its writer keeps no state, and will never name it
-        found = Comparison(Outcome.REPLACES, lost.id)
+        found = Comparison(ComparisonResult.REPLACES, lost.id)
         name = self.commit(self.new_lineage(), lost.signer, lost.time, found, self.existing.pop(lost.id))
         self.lost.add(lost.id)
         self.released.update([name] if is_compared else [])
@@ -511,14 +511,18 @@ class World:
     # --- the promises ---
 
     def still_exists(self, name: str) -> bool:
-        replacements = (backup.id for backup in self.manifests if backup.comparison[:2] == (Outcome.REPLACES, name))
+        replacements = (
+            backup.id for backup in self.manifests if backup.comparison[:2] == (ComparisonResult.REPLACES, name)
+        )
         return name in self.existing or any(other in self.existing for other in replacements)
 
     def has_no_state(self, name: str) -> bool:
         """Whether the signer has made this backup and a later one without a memory, as a writer without state does."""
         own, *later = self.manifests[sequence_of(name) - 1 :]
         alone = [
-            one for one in (own, *later) if one.signer == own.signer and one.comparison.outcome is Outcome.NOT_COMPARED
+            one
+            for one in (own, *later)
+            if one.signer == own.signer and one.comparison.outcome is ComparisonResult.NOT_COMPARED
         ]
         return len(alone) > 1 and alone[0] is own
 
@@ -551,7 +555,7 @@ def settled_world(set_up: str, seed: int) -> World:
 
 def _point(backup: StoredBackup) -> Point:
     found = backup.comparison
-    original = found.other.partition("-")[0] if found and found.outcome is Outcome.REPLACES else ""
+    original = found.other.partition("-")[0] if found and found.outcome is ComparisonResult.REPLACES else ""
     return Point(backup.lineage, sequence_of(backup.id), "prod", backup.time, replaces_in=original)
 
 
@@ -610,7 +614,7 @@ def test_a_host_that_is_reverted_beside_a_sound_majority_raises_no_alarm(seed: i
         world.next_day(event)
         assert not world.gaps()
     assert not world.alerts
-    assert any(backup.comparison.outcome is Outcome.REVERTED for backup in world.manifests)
+    assert any(backup.comparison.outcome is ComparisonResult.REVERTED for backup in world.manifests)
 
 
 @pytest.mark.extended(after=5)

@@ -58,7 +58,7 @@ def test_old_manifests_go_and_the_chain_begins_later(tmp_path: Path) -> None:
     repo.pass_time(days=8)
     swept = repo.sweep()
     assert swept.manifests == 5
-    lineage = read_catalogue(repo.repository()).require_sound().lineages[0]
+    lineage = read_catalogue(repo.repository()).require_intact().lineages[0]
     assert lineage.manifests[0].sequence == 6
     assert [each.id for each in repo.catalogue().points] == [each.id for each in points[5:]]
     assert repo.assert_all_restore() == 3

@@ -105,7 +105,7 @@ def test_a_junk_object_above_the_head_does_not_block_backups(above: int, is_reme
     catalogue = read_catalogue(repo.repository())
     assert [each.id for each in catalogue.points] == [point.id, second.id]
     with pytest.raises(BackstayError) as raised:
-        catalogue.require_sound()
+        catalogue.require_intact()
     assert object_names.manifest(point.lineage, 2) in str(raised.value)
 
 

@@ -97,7 +97,7 @@ class Administrator:
         lines = [diagnosis.next_line] if changes_something(diagnosis.next_line) else []
         if named and not by_hand and not lines:
             lines = in_decision[:1]
-        self.referee.check_step(diagnosis, is_possible=bool(by_hand or lines), mended=by_hand[:1] or named[:1])
+        self.referee.check_step(diagnosis, is_possible=bool(by_hand or lines), repaired=by_hand[:1] or named[:1])
         for each in by_hand[:1]:
             self._repair(each)
         for line in lines:

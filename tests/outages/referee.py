@@ -102,11 +102,11 @@ class Referee:
         said = Statement(speaker=Speaker.DOCTOR, host=diagnosis.host, time=datetime.now(UTC), text=diagnosis.screen)
         self.misses += false_sentences(said, truth)
 
-    def check_step(self, diagnosis: Diagnosis, *, is_possible: bool, mended: Sequence[Injected]) -> None:
+    def check_step(self, diagnosis: Diagnosis, *, is_possible: bool, repaired: Sequence[Injected]) -> None:
         if not is_possible:
             raise GiveUp(f"nothing to do after `{diagnosis.cause}`, but {self._problem}")
         self.count_step()
-        self.unnamed = [each for each in self.unnamed if each not in mended]
+        self.unnamed = [each for each in self.unnamed if each not in repaired]
 
     def count_step(self) -> None:
         if self.steps == STEPS_PER_FAULT * len(self._case.faults):

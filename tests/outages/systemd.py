@@ -135,13 +135,13 @@ class Service:
     def _watch(self, process: subprocess.Popen[bytes], notices: socket.socket) -> bool:
         """Wait until the process ends or must be ended. Returns whether its start has timed out."""
         is_ready = not self._notifies
-        is_patient = self._last("TimeoutStartSec", "") == "infinity"
+        waits_for_connection = self._last("TimeoutStartSec", "") == "infinity"
         deadline = time.monotonic() + _START_SECONDS
         while process.poll() is None and not self._is_stopping.is_set():
             if is_ready and self.state != "active":
                 self.state = "active"
                 self._log(f"Started {self.name}.")
-            if not is_ready and not is_patient and time.monotonic() > deadline:
+            if not is_ready and not waits_for_connection and time.monotonic() > deadline:
                 return True
             with contextlib.suppress(TimeoutError):
                 is_ready |= b"READY=1" in notices.recv(4096)

@@ -20,7 +20,7 @@ CROWD = 10_000
 PER_CLIENT_BYTES = 8 << 10
 PEST_SECONDS = 10.0
 PEST_BYTES = 64 << 20
-PATIENCE_SECONDS = 20.0
+WAIT_SECONDS = 20.0
 
 BEGINNING = http2_bytes.PREFACE + http2_bytes.frame(4, 0, 0, b"")
 GET = b"\x00\x00\x00\x00\x03\x0a\x01k"
@@ -33,7 +33,7 @@ def is_served(server: EtcdProcess) -> None:
     """Somebody else writes and reads."""
     with grpc.insecure_channel(server.address) as channel:
         put = channel.unary_unary("/etcdserverpb.KV/Put")
-        assert rpc.PutResponse.FromString(put(b"\x0a\x01k\x12\x01v", timeout=PATIENCE_SECONDS)).header.revision
+        assert rpc.PutResponse.FromString(put(b"\x0a\x01k\x12\x01v", timeout=WAIT_SECONDS)).header.revision
 
 
 @contextmanager
@@ -54,7 +54,7 @@ def test_ten_thousand_silent_clients_cost_little(newest_peer: Peer, start_backst
         before = resident(server)
         host, port = server.address.split(":")
         for _ in range(CROWD):
-            client = stack.enter_context(socket.create_connection((host, int(port)), timeout=PATIENCE_SECONDS))
+            client = stack.enter_context(socket.create_connection((host, int(port)), timeout=WAIT_SECONDS))
             client.sendall(BEGINNING)
             assert client.recv(9)
         is_served(server)

@@ -17,7 +17,7 @@ from typing import Any, NamedTuple
 import pytest
 
 from backstay.backups.agent import alerts, auth_changes, corruption_watch, key_custody
-from backstay.backups.deletions import look
+from backstay.backups.deletions import scanner
 from backstay.doctor.repairs import journal as repair_journal
 from backstay.doctor.repairs import steps
 from backstay.doctor.vitals.history import WatchHistory
@@ -33,7 +33,7 @@ STORED_KINDS: tuple[Any, ...] = (
     auth_changes.AuthMemory,
     corruption_watch._Check,
     key_custody.KeyFile,
-    look.DeletionLog,
+    scanner.DeletionLog,
     WatchHistory,
     HashHistory,
     deletion_files.MassDeletion,

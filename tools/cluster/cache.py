@@ -45,15 +45,15 @@ def digest(paths: Iterable[Path]) -> str:
 
 
 def _fill(name: str, done: Path, make: Callable[[Path], None]) -> None:
-    _say(f"{name} ...")
+    _print_message(f"{name} ...")
     begun, partial = time.monotonic(), done.with_suffix(".partial")
     shutil.rmtree(partial, ignore_errors=True)
     partial.mkdir()
     make(partial)
     partial.rename(done)
-    _say(f"{name} is ready after {time.monotonic() - begun:.0f} s")
+    _print_message(f"{name} is ready after {time.monotonic() - begun:.0f} s")
 
 
-def _say(line: str) -> None:
+def _print_message(line: str) -> None:
     sys.stdout.write(f"cluster: {line}\n")
     sys.stdout.flush()

@@ -19,7 +19,7 @@ from pathlib import Path
 from tools.cluster.hypervisor import Devices, Hypervisor
 from tools.cluster.switch import Switch
 
-PATIENCE_SECONDS = 900.0
+WAIT_SECONDS = 900.0
 """For a boot, a command or a state. Only a broken test waits so long."""
 _CONFINED = (
     "setpriv", "--pdeathsig", "KILL", "unshare", "--net", "--pid", "--fork", "--kill-child", "sh", "-c", '"$@"; exit', "sh",
@@ -123,13 +123,13 @@ class Guest:
         """Let systemd stop everything, as `reboot` does, and start to boot again."""
         assert self._process is not None, "the guest is off"
         self.start("systemctl poweroff")
-        self._process.wait(PATIENCE_SECONDS)
+        self._process.wait(WAIT_SECONDS)
         self.power_off()
         self.power_on()
 
     def start(self, script: str) -> Future[Result]:
         """Begin `script` in root's bash, in /root."""
-        self._booted.result(PATIENCE_SECONDS)
+        self._booted.result(WAIT_SECONDS)
         number = next(self._numbers)
         answer = self._expect(number, script)
         with self._sending:
@@ -138,7 +138,7 @@ class Guest:
 
     def run(self, script: str) -> Result:
         """Run `script` to its end, whatever its status."""
-        return self.start(script).result(PATIENCE_SECONDS)
+        return self.start(script).result(WAIT_SECONDS)
 
     def check(self, script: str) -> str:
         """The standard output of `script`, every line of which must succeed."""
@@ -147,7 +147,7 @@ class Guest:
             raise GuestFailed(f"{self.name}: {result}")
         return result.out
 
-    def until(self, script: str, seconds: float = PATIENCE_SECONDS) -> str:
+    def until(self, script: str, seconds: float = WAIT_SECONDS) -> str:
         """Repeat `script` until it succeeds; returns its standard output."""
         deadline = time.monotonic() + seconds
         while (result := self.run(script)).status != 0:

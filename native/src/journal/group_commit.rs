@@ -15,8 +15,8 @@ use std::thread::{self, JoinHandle};
 use std::time::Instant;
 
 use super::frames::{Encoder, Kind, State};
-use super::gate::Gate;
 use super::timings::Timings;
+use super::watermark::Watermark;
 
 /// If the buffer has grown beyond this size, its memory is freed.
 const KEPT_BUFFER: usize = 4 << 20;
@@ -63,7 +63,7 @@ struct Pending {
 }
 
 struct Shared {
-    gate: Arc<Gate>,
+    watermark: Arc<Watermark>,
     timings: Timings,
     pending: Mutex<Pending>,
     arrived: Condvar,
@@ -79,7 +79,7 @@ impl Writer {
     /// Starts the thread. `bounds` are those of the histograms.
     pub fn start(segments: impl Segments, start: Start, bounds: Vec<f64>) -> io::Result<Self> {
         let shared = Arc::new(Shared {
-            gate: Arc::default(),
+            watermark: Arc::default(),
             timings: Timings::new(bounds),
             pending: Mutex::new(Pending {
                 encoder: Encoder::new(start.checksum),
@@ -99,9 +99,9 @@ impl Writer {
                 let work = AssertUnwindSafe(|| shared.write_groups(segments, &start));
                 match catch_unwind(work) {
                     Ok(Ok(())) => {}
-                    Ok(Err(problem)) => shared.gate.fail(problem),
+                    Ok(Err(problem)) => shared.watermark.fail(problem),
                     Err(_) => shared
-                        .gate
+                        .watermark
                         .fail(io::Error::other("the journal's thread panicked")),
                 }
             }
@@ -113,8 +113,8 @@ impl Writer {
     }
 
     /// The journal's progress.
-    pub fn gate(&self) -> &Arc<Gate> {
-        &self.shared.gate
+    pub fn watermark(&self) -> &Arc<Watermark> {
+        &self.shared.watermark
     }
 
     /// How long the log has waited for the disk.
@@ -170,7 +170,7 @@ impl Writer {
     fn add(&self, change: impl FnOnce(&mut Pending)) -> (u64, u64) {
         let mut pending = self.shared.pending();
         change(&mut pending);
-        pending.submission = self.shared.gate.submit();
+        pending.submission = self.shared.watermark.submit();
         let added = (pending.last_index, pending.submission);
         let is_awaited = mem::take(&mut pending.is_awaited);
         drop(pending); // first, or the woken thread would have to wait for the lock
@@ -194,7 +194,7 @@ impl Shared {
                     .wait(pending)
                     .unwrap_or_else(PoisonError::into_inner);
             }
-            if pending.submission == taken || self.gate.failure().is_some() {
+            if pending.submission == taken || self.watermark.failure().is_some() {
                 return Ok(());
             }
             taken = pending.submission;
@@ -217,7 +217,7 @@ impl Shared {
                 group.shrink_to(KEPT_BUFFER);
             }
             offset = used;
-            self.gate.reach(taken);
+            self.watermark.reach(taken);
 
             if offset >= start.segment_size / 2 && !prepared {
                 segments.prepare()?;
@@ -326,7 +326,7 @@ mod tests {
             log.submit([(Kind::Normal, &b"request"[..])].into_iter());
         }
         log.close();
-        assert_eq!((log.gate().durable(), log.last_index()), (1000, 1000));
+        assert_eq!((log.watermark().durable(), log.last_index()), (1000, 1000));
         assert_eq!(
             log.timings().totals().written,
             written.lock().unwrap().len() as u64
@@ -337,11 +337,11 @@ mod tests {
     fn after_a_failure_nothing_more_is_durable() {
         let (log, _) = log(100, u64::MAX);
         let (_, first) = log.submit([(Kind::Normal, &b"small"[..])].into_iter());
-        assert!(log.gate().wait(first));
+        assert!(log.watermark().wait(first));
         let (_, second) = log.submit([(Kind::Normal, &[1; 100][..])].into_iter());
-        assert!(!log.gate().wait(second));
+        assert!(!log.watermark().wait(second));
         let (_, third) = log.submit([].into_iter());
-        assert!(!log.gate().wait(third));
+        assert!(!log.watermark().wait(third));
         log.close();
     }
 
@@ -349,7 +349,7 @@ mod tests {
     fn a_full_segment_is_followed_by_one_with_a_head() {
         let (log, written) = log(usize::MAX, 200);
         let (_, submission) = log.submit([(Kind::Normal, &[1; 200][..])].into_iter());
-        assert!(log.gate().wait(submission));
+        assert!(log.watermark().wait(submission));
         log.close();
         assert_eq!(written.lock().unwrap()[8..10], [8, 4]); // a checksum record
     }

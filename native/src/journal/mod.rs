@@ -7,7 +7,7 @@
 //! The Python twin is `src/backstay/store/durable/wal_writer.py`, which writes the same bytes.
 
 pub mod frames;
-pub mod gate;
 pub mod group_commit;
 pub mod segment_file;
 pub mod timings;
+pub mod watermark;

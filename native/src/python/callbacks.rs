@@ -8,7 +8,7 @@ use std::thread::{self, JoinHandle};
 use pyo3::prelude::*;
 use pyo3::sync::PyOnceLock;
 
-use crate::journal::gate::Gate;
+use crate::journal::watermark::Watermark;
 
 /// A submission, and the function to call when it is durable or has failed.
 type Waiting = (u64, Py<PyAny>);
@@ -20,12 +20,12 @@ pub struct Callbacks {
 }
 
 impl Callbacks {
-    /// Starts to watch `gate`.
-    pub fn start(gate: Arc<Gate>, failure: Arc<Failure>) -> io::Result<Self> {
+    /// Starts to watch `watermark`.
+    pub fn start(watermark: Arc<Watermark>, failure: Arc<Failure>) -> io::Result<Self> {
         let (sender, waiting) = channel();
         let thread = thread::Builder::new()
             .name("callbacks".into())
-            .spawn(move || tell(&gate, &failure, &waiting))?;
+            .spawn(move || tell(&watermark, &failure, &waiting))?;
         Ok(Self {
             sender: Mutex::new(Some(sender)),
             thread: Mutex::new(Some(thread)),
@@ -63,9 +63,9 @@ impl Failure {
         }
     }
 
-    /// The result of `explain` for the failure of `gate`; None if it has not failed.
-    pub fn of(&self, py: Python<'_>, gate: &Gate) -> PyResult<Option<Py<PyAny>>> {
-        let Some(problem) = gate.failure() else {
+    /// The result of `explain` for the failure of `watermark`; None if it has not failed.
+    pub fn of(&self, py: Python<'_>, watermark: &Watermark) -> PyResult<Option<Py<PyAny>>> {
+        let Some(problem) = watermark.failure() else {
             return Ok(None);
         };
         let exception = self
@@ -90,32 +90,32 @@ fn exception(py: Python<'_>, problem: &io::Error) -> PyErr {
 }
 
 /// Calls all waiting functions in order, until the sender is closed.
-fn tell(gate: &Gate, failure: &Failure, waiting: &Receiver<Waiting>) {
+fn tell(watermark: &Watermark, failure: &Failure, waiting: &Receiver<Waiting>) {
     let mut next = waiting.recv().ok();
     while let Some((submission, _)) = &next {
-        gate.wait(*submission);
+        watermark.wait(*submission);
         // None: Python is shutting down, and nobody waits for the callbacks any more.
-        let told = Python::try_attach(|py| -> PyResult<()> {
+        let notified = Python::try_attach(|py| -> PyResult<()> {
             while let Some((submission, done)) = next.take() {
-                let is_durable = gate.durable() >= submission;
-                if !is_durable && gate.failure().is_none() {
+                let is_durable = watermark.durable() >= submission;
+                if !is_durable && watermark.failure().is_none() {
                     next = Some((submission, done));
                     break;
                 }
                 let why = if is_durable {
                     None
                 } else {
-                    failure.of(py, gate)?
+                    failure.of(py, watermark)?
                 };
                 if let Err(problem) = done.call1(py, (why,)) {
-                    gate.fail(io::Error::other("an internal error in backstay"));
+                    watermark.fail(io::Error::other("an internal error in backstay"));
                     problem.write_unraisable(py, None);
                 }
                 next = waiting.try_recv().ok();
             }
             Ok(())
         });
-        if !matches!(told, Some(Ok(()))) {
+        if !matches!(notified, Some(Ok(()))) {
             return;
         }
         if next.is_none() {

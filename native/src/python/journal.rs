@@ -9,9 +9,9 @@ use pyo3::types::PyBytes;
 use super::callbacks::{Callbacks, Failure};
 use super::segments::{LocalSegments, PythonSegments};
 use crate::journal::frames::{Kind, State};
-use crate::journal::gate;
 use crate::journal::group_commit::{Start, Writer};
 use crate::journal::timings::Histogram;
+use crate::journal::watermark;
 
 /// The count of each bucket, and the sum in seconds.
 type Buckets = (Vec<u64>, f64);
@@ -20,10 +20,10 @@ type Buckets = (Vec<u64>, f64);
 /// journal, and then sets the progress itself.
 #[pyclass(frozen, module = "backstay._native")]
 #[derive(Default)]
-pub struct Gate(pub Arc<gate::Gate>);
+pub struct Watermark(pub Arc<watermark::Watermark>);
 
 #[pymethods]
-impl Gate {
+impl Watermark {
     #[new]
     fn new() -> Self {
         Self::default()
@@ -98,7 +98,7 @@ impl LogWriter {
             Writer::start(PythonSegments(segments.unbind()), start, bounds)?
         };
         let failure = Arc::new(Failure::new(explain));
-        let callbacks = Callbacks::start(writer.gate().clone(), failure.clone())?;
+        let callbacks = Callbacks::start(writer.watermark().clone(), failure.clone())?;
         Ok(Self {
             writer,
             failure,
@@ -107,13 +107,13 @@ impl LogWriter {
     }
 
     #[getter]
-    fn gate(&self) -> Gate {
-        Gate(self.writer.gate().clone())
+    fn watermark(&self) -> Watermark {
+        Watermark(self.writer.watermark().clone())
     }
 
     #[getter]
     fn failure(&self, py: Python<'_>) -> PyResult<Option<Py<PyAny>>> {
-        self.failure.of(py, self.writer.gate())
+        self.failure.of(py, self.writer.watermark())
     }
 
     #[getter]
@@ -166,9 +166,9 @@ impl LogWriter {
     }
 
     fn flush(&self, py: Python<'_>) -> PyResult<()> {
-        let gate = self.writer.gate();
-        let submitted = gate.submitted();
-        if py.detach(|| gate.wait(submitted)) {
+        let watermark = self.writer.watermark();
+        let submitted = watermark.submitted();
+        if py.detach(|| watermark.wait(submitted)) {
             Ok(())
         } else {
             self.check_failure(py)

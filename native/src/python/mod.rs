@@ -53,7 +53,7 @@ mod _native {
     #[pymodule_export]
     use super::inspection::StorePass;
     #[pymodule_export]
-    use super::journal::{Gate, LogWriter};
+    use super::journal::{LogWriter, Watermark};
     #[pymodule_export]
     use super::key_versions::KeyVersions;
     #[pymodule_export]

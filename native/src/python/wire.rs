@@ -2,7 +2,7 @@
 //! `server/native/`.
 
 use super::call_tuples::Operations;
-use super::journal::Gate;
+use super::journal::Watermark;
 use super::notices;
 use super::options::{read_kind, read_options};
 use super::replies::{framed_parts, read_reply};
@@ -41,7 +41,7 @@ impl Wire {
         events: [Py<PyAny>; 4],
         identity: (u64, u64, u64),
         options: &Bound<'_, PyDict>,
-        gate: &Gate,
+        watermark: &Watermark,
     ) -> PyResult<Self> {
         let mut known: Vec<Py<PyAny>> = Vec::new();
         let mut table = Vec::new();
@@ -66,7 +66,7 @@ impl Wire {
             read_options(options)?,
             Methods::new(table),
             header,
-            gate.0.clone(),
+            watermark.0.clone(),
         )?);
         let server = Mutex::new(Server::new(shared.clone()));
         Ok(Self {

@@ -2,33 +2,33 @@
 //!
 //! The journal's thread wakes the wire's thread directly, so no Python runs between a sync and the answers.
 
-use crate::journal::gate::Gate;
+use crate::journal::watermark::Watermark;
 use std::sync::Arc;
 use tokio::sync::Notify;
 
 /// The journal's gate, with a way to wait for its next change.
 pub struct JournalProgress {
-    gate: Arc<Gate>,
+    watermark: Arc<Watermark>,
     notify: Arc<Notify>,
 }
 
 impl JournalProgress {
-    /// Follows `gate`.
-    pub fn new(gate: Arc<Gate>) -> Self {
+    /// Follows `watermark`.
+    pub fn new(watermark: Arc<Watermark>) -> Self {
         let notify = Arc::new(Notify::new());
         let followers = notify.clone();
-        gate.follow(move || followers.notify_one());
-        Self { gate, notify }
+        watermark.follow(move || followers.notify_one());
+        Self { watermark, notify }
     }
 
     /// Whether the journal has written everything up to `submission`.
     pub fn has_written(&self, submission: u64) -> bool {
-        submission <= self.gate.durable() && self.gate.failure().is_none()
+        submission <= self.watermark.durable() && self.watermark.failure().is_none()
     }
 
     /// Whether the journal has failed. Waiting answers are then never sent.
     pub fn has_failed(&self) -> bool {
-        self.gate.failure().is_some()
+        self.watermark.failure().is_some()
     }
 
     /// Makes `changed` return.

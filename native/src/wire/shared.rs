@@ -12,7 +12,7 @@ use super::outbox::Outbox;
 use super::responses::Header;
 use super::streams::Stream;
 use super::traffic::Traffic;
-use crate::journal::gate::Gate;
+use crate::journal::watermark::Watermark;
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -50,12 +50,12 @@ impl Shared {
         options: Options,
         methods: Methods,
         header: Header,
-        gate: Arc<Gate>,
+        watermark: Arc<Watermark>,
     ) -> io::Result<Self> {
         Ok(Self {
             traffic: Traffic::new(methods.count(), options.handling_bounds.clone()),
             inbox: Inbox::new(options.waiting_calls, options.waiting_bytes)?,
-            outbox: Outbox::new(JournalProgress::new(gate)),
+            outbox: Outbox::new(JournalProgress::new(watermark)),
             notices: Notices::new()?,
             deferred: Deferred::default(),
             connections: Mutex::default(),

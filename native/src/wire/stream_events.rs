@@ -98,7 +98,7 @@ mod tests {
     use std::time::Instant;
 
     #[test]
-    fn a_client_that_leaves_as_its_messages_begin_to_be_made_is_told_of() {
+    fn a_client_that_leaves_as_its_messages_begin_to_be_made_is_reported() {
         let shared = shared(50);
         let conn = connection();
         let method = shared.methods.find(b"/kv.KV/Snapshot").unwrap();
@@ -119,8 +119,8 @@ mod tests {
                 both.wait();
                 produce(&shared, stream.number).is_some()
             });
-            let is_told = matches!(shared.notices.take()[..], [Notice::Abandoned(_)]);
-            assert!(is_told || !is_produced, "round {round}");
+            let is_reported = matches!(shared.notices.take()[..], [Notice::Abandoned(_)]);
+            assert!(is_reported || !is_produced, "round {round}");
         }
     }
 }

@@ -75,7 +75,7 @@ class ObjectBlobStore:
         self,
         service: ServiceCodes,
         bucket: Bucket,
-        patient_bucket: Callable[[], Bucket],
+        retrying_bucket: Callable[[], Bucket],
         *,
         name: str,
         prefix: str,
@@ -90,7 +90,7 @@ class ObjectBlobStore:
         self._synced = synced
         self._above = f"{prefix}/" if prefix else ""
         self._bucket = bucket
-        self._patient_bucket = patient_bucket
+        self._retrying_bucket = retrying_bucket
         self.has_foreign_names = False
         self._has_conditions = True  # until the server reports that it does not support conditional requests
 
@@ -166,7 +166,7 @@ class ObjectBlobStore:
             within(
                 None,  # the client limits the time of each part
                 lambda: obstore.put(
-                    self._patient_bucket(),
+                    self._retrying_bucket(),
                     path,
                     counted(),
                     use_multipart=True,

@@ -16,7 +16,7 @@ class Section(Enum):
     BACKUPS = "Backups"
     SNAPSHOTS = "Snapshots"
     RUN = "Run etcd"
-    LOOK_INSIDE = "Inspect data"
+    INSPECT = "Inspect data"
     KUBERNETES = "Work with Kubernetes objects"
     RUNNING = "Manage a running etcd"
     LEARN = "Troubleshooting and training"
@@ -189,7 +189,7 @@ TABLE: tuple[CommandRow, ...] = (
         ("encryption new-key", "Generate a key for encrypting values at rest", "encryption:new_key"),
     ),
     *_section(
-        Section.LOOK_INSIDE,
+        Section.INSPECT,
         ("console", "Browse backups, objects and changes in a web console", "console.command"),
         ("keys", "List the keys in a backup, data directory or running etcd", "keys:keys"),
         ("get", "Show a key and its value", "get:get"),

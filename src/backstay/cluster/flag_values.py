@@ -133,11 +133,11 @@ def in_membership(etcd: Installation, addresses: frozenset[str]) -> Mistake | No
         return None
     if known_as:
         return Mistake(f"--name is {name}, but --initial-cluster lists this address as {known_as}", "name", known_as)
-    told, wanted = ",".join(sorted(advertised)), ",".join(sorted(own))
-    why = f"--initial-cluster lists {wanted} for {name}, but --{ADVERTISED} is {told}"
+    actual, wanted = ",".join(sorted(advertised)), ",".join(sorted(own))
+    why = f"--initial-cluster lists {wanted} for {name}, but --{ADVERTISED} is {actual}"
     if has_names or set(map(host_of, own)) <= addresses:
         return Mistake(why, ADVERTISED, wanted)
-    return Mistake(why, "initial-cluster", flags["initial-cluster"].replace(f"{name}={wanted}", f"{name}={told}"))
+    return Mistake(why, "initial-cluster", flags["initial-cluster"].replace(f"{name}={wanted}", f"{name}={actual}"))
 
 
 def in_joining(etcd: Installation) -> Mistake | None:
@@ -168,13 +168,13 @@ def _in_addresses(etcd: Installation, addresses: frozenset[str]) -> Iterator[Mis
                 why = f"--{name} contains the host IP address {host}, but the container does not use the host network"
                 yield Mistake(why, name, with_host(flags[name], host, "0.0.0.0"))
     if (
-        (told := flags.get("listen-client-urls"))
+        (actual := flags.get("listen-client-urls"))
         and not flags.get("advertise-client-urls")
         and "config-file" not in flags
         and not etcd.is_store
     ):
-        right = told if {*map(host_of, urls_of(flags, "listen-client-urls"))}.isdisjoint(EVERYWHERE) else ""
-        right = right or (with_host(with_host(told, "0.0.0.0", own), "::", own) if own else "")
+        right = actual if {*map(host_of, urls_of(flags, "listen-client-urls"))}.isdisjoint(EVERYWHERE) else ""
+        right = right or (with_host(with_host(actual, "0.0.0.0", own), "::", own) if own else "")
         why = "--listen-client-urls is set, but --advertise-client-urls is not; etcd requires both"
         yield Mistake(why, "advertise-client-urls", re.sub(r"(:\d+)/", r"\1", right))
 

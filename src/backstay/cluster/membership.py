@@ -68,7 +68,7 @@ class Membership:
         self,
         peer_urls: tuple[str, ...],
         name: str,
-        look: Callable[[], object] = lambda: None,
+        check: Callable[[], object] = lambda: None,
         has_copied: Callable[[], object] = lambda: None,
     ) -> None:
         """Make the learner at `peer_urls` a voter.
@@ -79,7 +79,7 @@ class Membership:
         """
 
         def try_it() -> None:
-            look()
+            check()
             learner = self.at(peer_urls)
             if learner is None:
                 raise self.refusal(f"{name} has been removed from the cluster", where=self.where)

@@ -36,7 +36,7 @@ _ENDING_SECONDS = 1.0
 _REFUSAL = re.compile(r"""^.*(?:"level":"(?:fatal|panic)"|panic:| C \| ).*""", re.MULTILINE)
 """The line with which etcd gives up. Parts of 3.4 write `C` for critical."""
 _LACK_OF_MEMORY = re.compile(r"out of memory|cannot allocate memory|failed to reserve [\w ]*memory", re.IGNORECASE)
-_TROUBLE_OF_HOST = re.compile(
+_HOST_PROBLEM = re.compile(
     "no space left|disk quota exceeded|file too large|too many open files|input/output error|read-only file system|"
     "permission denied|operation not (permitted|supported)|resource temporarily unavailable|no such device|"
     "address already in use|bind: |listen unix",
@@ -105,7 +105,7 @@ def _error_of_exit(status: int, log_path: Path, etcd: str, data_dir: Path) -> Ba
         what = "the temporary etcd for the restore test ran out of memory"
         return errors.MemoryExhausted(what, why=found[0], next_step=MORE_MEMORY)
     refusals = _REFUSAL.findall(log)
-    if refusals and not any(map(_TROUBLE_OF_HOST.search, refusals)):
+    if refusals and not any(map(_HOST_PROBLEM.search, refusals)):
         what = f"{etcd} failed to start with the data in `{data_dir}`"
         return errors.EtcdDoesNotStart(what, where=str(log_path), why=last_words)
     return errors.DrillAborted(f"{etcd} exited before the restore test was complete", why=last_words)

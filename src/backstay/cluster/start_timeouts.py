@@ -23,7 +23,7 @@ LASTING_SECONDS = 3.0
 
 _READ_ATTEMPTS = 5
 _POLL_SECONDS = 0.2
-_LOOK_SECONDS = 0.05
+_CHECK_SECONDS = 0.05
 
 SLOWEST_BYTES_PER_SECOND = 20 << 20
 """etcd reads its whole database before it answers any request. No disk is expected to be slower than this."""
@@ -54,7 +54,7 @@ def lasts(is_so: Callable[[], bool], clock: Clock, seconds: float | None = None)
 
     One check is not enough, because a failing etcd also runs for a moment.
     """
-    return not wait_until(lambda: not is_so(), clock, timeout=seconds or LASTING_SECONDS, interval=_LOOK_SECONDS)
+    return not wait_until(lambda: not is_so(), clock, timeout=seconds or LASTING_SECONDS, interval=_CHECK_SECONDS)
 
 
 def between_starts[T](read: Callable[[], T], clock: Clock) -> T:

@@ -53,7 +53,7 @@ def read_backups(repository: Repository, cluster: str) -> tuple[Backup, ...]:
     tags = tags_by_point(read_tags(repository))
     extra = extra_backups(repository, points)
     times = Counter(stamp(point.time) for point in points)
-    is_sound = not catalogue.damage  # after damage, a backup can be opened only by its id
+    is_intact = not catalogue.damage  # after damage, a backup can be opened only by its id
     holds: tuple[Hold, ...] = ()
     with suppress(errors.BackstayError):  # a damaged hold must not hide the backups
         holds = read_holds(repository)
@@ -67,7 +67,7 @@ def read_backups(repository: Repository, cluster: str) -> tuple[Backup, ...]:
         return Backup(
             point.id,
             point.time,
-            time if times[time] == 1 and is_sound else point.id,
+            time if times[time] == 1 and is_intact else point.id,
             None if facts is None else facts.revision,
             None if facts is None else facts.keys,
             None if facts is None else facts.file.size,

@@ -85,7 +85,7 @@ def verdict(backups: Sequence[Backup], status: ClusterStatus | None, now: dateti
 
 
 def _codes(status: ClusterStatus | None) -> set[str]:
-    return {finding.code for finding in status.troubles} if status is not None else set()
+    return {finding.code for finding in status.problems} if status is not None else set()
 
 
 def _about_backups(backups: Sequence[Backup], status: ClusterStatus | None, now: datetime) -> Headline:

@@ -25,7 +25,7 @@ def reaches_etcd(site: Site, dataset: Dataset) -> bool:
     if status is not None and status.deletions is not None:
         return not status.deletions.not_compared
     members = site.members_behind(dataset, status)
-    return isinstance(members, list) and any(not member_row(member).trouble for member in members)
+    return isinstance(members, list) and any(not member_row(member).problem for member in members)
 
 
 def last_incident(visit: Visit, present: State, *, is_running: bool) -> Incident:
@@ -63,11 +63,11 @@ def archived_deletions(
     except errors.BackstayError as problem:
         visit.remark(f"Earlier backups were not searched for deletions: {problem.what}.")
         return []
-    told = {one.deletion.key.encode() for one in listed}
+    reported = {one.deletion.key.encode() for one in listed}
     notices = [
         _notice_of_objects(visit, lost, last)
         for lost in incident.missing
-        if visit.named(lost.at) != first and told.isdisjoint(obj.key for obj in lost.objects)
+        if visit.named(lost.at) != first and reported.isdisjoint(obj.key for obj in lost.objects)
     ]
     if incident.undone:
         notices.append(_notice_of_undone(visit, incident))

@@ -48,7 +48,7 @@ class Notice(NamedTuple):
 
 def backups_tone(status: ClusterStatus | None, headline: Headline) -> Tone:
     """The tone of the `headline` about the backups."""
-    severity = worst(status.troubles) if status is not None else None
+    severity = worst(status.problems) if status is not None else None
     if severity is Severity.ERROR or (severity is None and headline.code):
         return Tone.BAD
     if severity is Severity.WARNING:
@@ -75,9 +75,9 @@ def _members_verdict(members: Sequence[MemberHealth] | BackstayError | None) -> 
     if isinstance(members, BackstayError):
         return Verdict(Tone.BAD, _capitalized(members.what))
     rows = list(map(member_row, members))
-    troubled = sum(bool(row.trouble) for row in rows)
-    tone = Tone.BAD if 2 * troubled >= len(rows) else Tone.WARNING
-    return Verdict(tone if troubled else Tone.GOOD, members_heading(rows))
+    failing = sum(bool(row.problem) for row in rows)
+    tone = Tone.BAD if 2 * failing >= len(rows) else Tone.WARNING
+    return Verdict(tone if failing else Tone.GOOD, members_heading(rows))
 
 
 def notice(event: Event, backups: Sequence[Backup], now: datetime) -> Notice:

@@ -18,7 +18,7 @@ class Row(NamedTuple):
     addresses: str
     role: str
     status: MemberStatus | None
-    trouble: str
+    problem: str
 
 
 def member_row(found: MemberHealth) -> Row:
@@ -26,21 +26,21 @@ def member_row(found: MemberHealth) -> Row:
     member, health = found
     status = None if health is None else health.status
     if health is None:
-        trouble = "none of its addresses can be used from this host" if member.client_urls else "it has not started yet"
+        problem = "none of its addresses can be used from this host" if member.client_urls else "it has not started yet"
     elif health.problem is not None and not (member.is_learner and status is not None):  # a learner refuses reads
-        trouble = str(health.problem)
+        problem = str(health.problem)
     else:
-        trouble = ", ".join(f"alarm {alarm}" for alarm in health.alarms if alarm.member_id == member.member_id)
+        problem = ", ".join(f"alarm {alarm}" for alarm in health.alarms if alarm.member_id == member.member_id)
     role = "learner" if member.is_learner else "" if status is None else "leader" if status.is_leader else "follower"
-    return Row(member.name, hex_id(member.member_id), ", ".join(member.client_urls), role, status, trouble)
+    return Row(member.name, hex_id(member.member_id), ", ".join(member.client_urls), role, status, problem)
 
 
 def members_heading(rows: Sequence[Row]) -> str:
     """One sentence about all members."""
-    silent, troubled = sum(row.status is None for row in rows), sum(bool(row.trouble) for row in rows)
+    silent, failing = sum(row.status is None for row in rows), sum(bool(row.problem) for row in rows)
     members = counted(len(rows), "member")
     if silent:
         return f"{silent} of {members} {plural(silent, 'is', 'are')} not responding"
-    if troubled:
-        return f"{troubled} of {members} {plural(troubled, 'is', 'are')} unhealthy"
+    if failing:
+        return f"{failing} of {members} {plural(failing, 'is', 'are')} unhealthy"
     return "The only member is healthy" if len(rows) == 1 else f"All {members} are healthy"

@@ -34,7 +34,7 @@ from backstay.server.http.connection import HttpConnection, Serve
 from backstay.server.http.messages import Exchange, Headers, Request, Response
 
 HOST = "127.0.0.1"
-PATIENCE_SECONDS = 0.8
+WAIT_SECONDS = 0.8
 _AGAIN_SECONDS = 20.0
 """How long the second request for a page waits. Meanwhile, the browser shows the short page."""
 _AT_A_TIME = 2
@@ -174,7 +174,7 @@ class Console:
         target = without(request, TOKEN)
         future, timeout = self._waiting.pop(target, None), _AGAIN_SECONDS
         if future is None:
-            timeout = PATIENCE_SECONDS
+            timeout = WAIT_SECONDS
             work = functools.partial(self._answer_to, request)
             future = asyncio.get_running_loop().run_in_executor(self._workers, work)
         is_download = "as" in request.query  # a program would take the short page for the data

@@ -19,19 +19,19 @@ from backstay.backups.agent.metrics import (
     LAST_SUCCESS,
     etcd_samples,
     exposition,
+    problem_samples,
     silence_samples,
-    trouble_samples,
 )
 from backstay.backups.agent.outage import count_run
 from backstay.backups.agent.own_maintenance import expecting_drills, is_due, maintain_own, maintain_without_drills
 from backstay.backups.agent.repository_destination import RepositoryCopy
+from backstay.backups.agent.run_problems import copies_to_recheck, failing_copies
 from backstay.backups.agent.scheduler import Agent, AgentPlan, AgentReport
 from backstay.backups.agent.timer_archive import TimerArchive
-from backstay.backups.agent.troubles import copies_to_recheck, troubled_copies
 from backstay.backups.agent.turns import Turns
 from backstay.backups.archive.status_files import read_reports
 from backstay.backups.assessment.checks import has_better_files, lacks_manifest
-from backstay.backups.deletions.look import DeletionWatch
+from backstay.backups.deletions.scanner import DeletionWatch
 from backstay.config.model import Configuration
 from backstay.daemon.alerts import Alerts, archive_alarm
 from backstay.daemon.auth_watch import AuthWatch
@@ -42,7 +42,7 @@ from backstay.daemon.verdict import RunVerdict
 from backstay.durable.room import MOVE_SCRATCH
 from backstay.etcd.connection_options import ConnectionOptions
 from backstay.findings.backups import RUN_KILLED
-from backstay.jobs.backup.deletions import look_at_etcd
+from backstay.jobs.backup.deletions import scan_for_deletions
 from backstay.jobs.backup.destinations import ConfiguredCopy
 from backstay.jobs.backup.etcd_answer import EtcdAnswer, ask_etcd
 from backstay.policy.schedule import Why
@@ -86,15 +86,15 @@ class AgentRun(BaseRun):
         self._restored: RestoredPoint | None = None
         self._previous_backup: datetime | None = None
         self._lacked_manifest = False
-        self._has_looked = False
+        self._has_checked = False
         self._has_unsaved_auth = False
         self._connect = functools.cache(self._reach)
         self._alerts_in_heartbeat: list[str] | None = None
 
     def plan(self) -> AgentPlan:
         """The backups that are due. Changes nothing."""
-        self._look()
-        unsaved = unsaved_deletions(self._deletions, self._copies, self._clock.now()) if self._has_looked else []
+        self._check()
+        unsaved = unsaved_deletions(self._deletions, self._copies, self._clock.now()) if self._has_checked else []
         is_extra_due = any(one.massive_at or one.restored or not self._is_archiving() for one in unsaved)
         return replace(self._agent().plan(self._memory), is_extra_due=is_extra_due)
 
@@ -122,10 +122,10 @@ class AgentRun(BaseRun):
             archive.catch_up()
         return replace(report, with_new_changes=tuple(name for name in report.copies if name in archive.extended))
 
-    def look_for_deletions(self) -> None:
+    def check_deletions(self) -> None:
         """Find what was deleted since the last run, and whether the archive has its last state."""
-        self._look()
-        if self._has_looked:
+        self._check()
+        if self._has_checked:
             self._extra_backups().find_in_archive()
 
     def save_deleted(self, report: AgentReport, *, has_backed_up: bool = False) -> AgentReport:
@@ -133,7 +133,7 @@ class AgentRun(BaseRun):
 
         `has_backed_up` says that the backups of `report` were made after the look.
         """
-        if not self._has_looked:
+        if not self._has_checked:
             return report
         extra = self._extra_backups()
         if has_backed_up:
@@ -168,9 +168,9 @@ class AgentRun(BaseRun):
         """Tell about failed and missed backups, lost data and silent hosts, unless another host has done so."""
         self._read_heartbeats(copy.name for copy in report.outcomes if copy.failure is None)
         self._alerts.is_restart_likely = self._notice_restart(report)
-        self._alerts.tell_backups(report, self._missed_since(report.started))
+        self._alerts.alert_backups(report, self._missed_since(report.started))
         shared = [name for name in self._cluster.places if self._turns.is_shared(name)]
-        self._alerts.tell_silent_hosts(self._turns.silent_hosts(self._clock.now()), shared, has_turn=report.has_saved)
+        self._alerts.alert_silent_hosts(self._turns.silent_hosts(self._clock.now()), shared, has_turn=report.has_saved)
 
     def put_heartbeats(self, report: AgentReport) -> None:
         """Tell the other hosts about this run and its alerts, unless they know all of that."""
@@ -202,7 +202,7 @@ class AgentRun(BaseRun):
 
     def alert_about_checks(self, report: AgentReport) -> None:
         """Tell about failed verifications, drills and deletions, and about what the new backups lack."""
-        self._alerts.tell_results(report, self._promise)
+        self._alerts.alert_results(report, self._promise)
 
     def defragment(self, report: AgentReport) -> None:
         """Carry out the scheduled defragmentation that `back_up` has claimed, and send the alert that is due."""
@@ -229,14 +229,14 @@ class AgentRun(BaseRun):
     def keep_archives(self, archives: Archives | None) -> None:
         """Start the `archives` of a service, and tell if the archive has stopped, whichever process keeps it."""
         if not self._promise.has_archive:
-            self._alerts.end_archive_troubles(keeps_changes=self._promise.changes_kept is not None)
+            self._alerts.resolve_archive_alerts(keeps_changes=self._promise.changes_kept is not None)
             return
         name = self._cluster.name
         copies = _repositories(self._copies)
         if archives is not None:
-            tell = archive_alarm(self._configuration, name, self._access, self._reporter)
-            archives.keep(name, copies, self._reach, self._state, tell)
-        self._alerts.tell_stalled_archive(lambda: stalled_archives(self._state, name, copies, self._clock.now()))
+            notify = archive_alarm(self._configuration, name, self._access, self._reporter)
+            archives.keep(name, copies, self._reach, self._state, notify)
+        self._alerts.alert_stalled_archive(lambda: stalled_archives(self._state, name, copies, self._clock.now()))
 
     def result(self, report: AgentReport) -> RunResult:
         """What the command shows."""
@@ -259,7 +259,7 @@ class AgentRun(BaseRun):
         watch.keep(
             self._etcd_answer,
             at_once=self._options.is_manual,
-            is_outage_told=self._has_told_outage(),
+            is_outage_alerted=self._has_reported_outage(),
             last_backup=self._memory.newest_backup,
         )
         self.watch_seconds = self._clock.monotonic() - begun
@@ -267,7 +267,7 @@ class AgentRun(BaseRun):
     def publish_metrics(self) -> None:
         name = self._cluster.name
         measured = self._samples(read_reports(self._state, name))
-        measured += trouble_samples(name, self._verdict.trouble_labels(self._memory))
+        measured += problem_samples(name, self._verdict.problem_labels(self._memory))
         measured += etcd_samples(name, read_etcd_health(self._state, name) if self._cluster.watch else None)
         if self._metrics_file() or self._gateway:
             measured += silence_samples(name, current_silence(self._cluster, self._access, self._clock.now()))
@@ -289,7 +289,7 @@ class AgentRun(BaseRun):
     def _reach_unattended(self) -> ConnectionOptions:
         return reach(password_required(self._connection()), root=host_root(self._access.environment)).options
 
-    def _has_told_outage(self) -> bool:
+    def _has_reported_outage(self) -> bool:
         """Whether the last backup has failed because of etcd, so that its alert has the error."""
         kind = errors.catalogue().get(self._memory.source_problem)
         return kind is not None and (
@@ -336,9 +336,9 @@ class AgentRun(BaseRun):
         )
         return watch.is_backup_due(self._memory.newest_backup, is_requested=at_once)
 
-    def _look(self) -> None:
+    def _check(self) -> None:
         if self._cluster.notice_deletions:
-            self._has_looked = not look_at_etcd(self._deletions, self._cluster, self._state, self._connect)
+            self._has_checked = not scan_for_deletions(self._deletions, self._cluster, self._state, self._connect)
 
     def _extra_backups(self) -> ExtraBackups:
         return ExtraBackups(
@@ -409,8 +409,8 @@ class AgentRun(BaseRun):
 
     @functools.cached_property
     def _turns(self) -> Turns:
-        troubled = troubled_copies(self._state, self._cluster.name, self._cluster.places)
-        return Turns(self._promise, _repositories(self._copies), ThreadedWorkers(), troubled)
+        failing = failing_copies(self._state, self._cluster.name, self._cluster.places)
+        return Turns(self._promise, _repositories(self._copies), ThreadedWorkers(), failing)
 
     def _agent(self, turns: Turns | None = None, drilled: Collection[str] = ()) -> Agent[ReadCluster]:
         """The maker of the backups. The copies in `drilled` leave the reading of their new backup to the drill."""

@@ -13,7 +13,7 @@ from datetime import datetime
 from pathlib import Path
 
 from backstay import errors
-from backstay.backups.agent import troubles
+from backstay.backups.agent import run_problems
 from backstay.backups.agent.alert_receivers import (
     VARIABLE,
     Receiver,
@@ -37,11 +37,11 @@ from backstay.backups.agent.alerts import (
     Topic,
     alert_file,
     further_alert_file,
-    has_trouble,
+    has_open_problem,
 )
 from backstay.backups.agent.maintainer import MaintenanceReport
 from backstay.backups.agent.objectives import Promised
-from backstay.backups.agent.problems import Trouble
+from backstay.backups.agent.problems import ProblemSet
 from backstay.backups.agent.scheduler import AgentReport
 from backstay.backups.agent.undelivered_alerts import note_delivered, note_undelivered
 from backstay.backups.archive.status_files import present_problems
@@ -74,12 +74,12 @@ def chosen_receivers(configuration: Configuration, environment: Mapping[str, str
 
     A reference that cannot be resolved is skipped, so that it does not stop a backup. `status` reports it.
     """
-    said = environment.get(VARIABLE, "")
+    text = environment.get(VARIABLE, "")
     try:
-        return resolve_receivers((said,) if said else configuration.receivers).receivers
+        return resolve_receivers((text,) if text else configuration.receivers).receivers
     except ValueError as problem:
         raise errors.Usage(
-            "the alert receiver is invalid", where=VARIABLE, why=str(problem), next_step=meant_receiver(said)
+            "the alert receiver is invalid", where=VARIABLE, why=str(problem), next_step=meant_receiver(text)
         ) from problem
 
 
@@ -103,17 +103,17 @@ def send_test(receiver: Receiver, cluster: str, access: Access, reporter: Report
 
 def archive_alarm(
     configuration: Configuration, cluster: str, access: Access, reporter: Reporter
-) -> Callable[[Trouble], None]:
+) -> Callable[[ProblemSet], None]:
     """The function that sends the due alert about the archives of `cluster`. Raises `Usage`."""
 
-    def tell(trouble: Trouble) -> None:
-        Alerts(configuration, cluster, access, reporter).tell(ARCHIVE, trouble)
+    def notify(problem_set: ProblemSet) -> None:
+        Alerts(configuration, cluster, access, reporter).send(ARCHIVE, problem_set)
 
     chosen_receivers(configuration, access.environment)
-    return tell
+    return notify
 
 
-def tell_invalid_configuration(
+def alert_invalid_configuration(
     file: Path, problem: errors.BackstayError, cluster: str, access: Access, reporter: Reporter
 ) -> None:
     """Send the alert about a backstay.toml with a mistake, with the settings of those lines that can still be read."""
@@ -127,7 +127,7 @@ def tell_invalid_configuration(
         # Only clusters that this host has backed up: a mistake in a first draft needs no alert.
         for directory in sorted(StateDirectory(access.state_directory).clusters.iterdir()):
             if directory.name == cluster or (not cluster and directory.name in text):
-                Alerts(configuration, directory.name, access, reporter).tell_error(problem)
+                Alerts(configuration, directory.name, access, reporter).alert_error(problem)
 
 
 def _toml_text(value: str) -> str:
@@ -175,20 +175,20 @@ class Alerts:
         self.sent_elsewhere: frozenset[str] = frozenset()
         """The alerts that other hosts of the cluster have sent."""
 
-    def tell_killed_run(self, began: datetime | None) -> bool:
+    def alert_killed_run(self, began: datetime | None) -> bool:
         """Tell that the last run was killed, if it was. `began` is the time of its unfinished attempt. Call this with the lock."""
         if began is not None:
             finding = RUN_KILLED.at(self._cluster, f"the run that started at {began:%Y-%m-%d %H:%M} UTC was killed")
-            self.tell(self._of_errors, troubles.of_failed_run(finding, self._copies))
+            self.send(self._of_errors, run_problems.of_failed_run(finding, self._copies))
             return True
-        if self._of_errors is BACKUPS and troubles.INTERRUPTED in self._present_codes(CHECKS):
-            self.tell(CHECKS, None)
+        if self._of_errors is BACKUPS and run_problems.INTERRUPTED in self._present_codes(CHECKS):
+            self.send(CHECKS, None)
             return True
         return False
 
-    def tell_failed_unit(self, reason: str) -> None:
+    def alert_failed_unit(self, reason: str) -> None:
         """Tell that systemd has given up on a run that had no chance to say so."""
-        self.tell(self._of_errors, troubles.of_failed_run(UNIT_FAILED.at(self._cluster, reason), self._copies))
+        self.send(self._of_errors, run_problems.of_failed_run(UNIT_FAILED.at(self._cluster, reason), self._copies))
 
     @property
     def has_sent_error(self) -> bool:
@@ -201,15 +201,15 @@ class Alerts:
         alarm = self._alarm(BACKUPS)
         return alarm is not None and any(not problem.copy for problem in alarm.last.present.problems)
 
-    def tell_error(self, problem: errors.BackstayError) -> None:
+    def alert_error(self, problem: errors.BackstayError) -> None:
         """Tell that an error has ended the run."""
-        self.tell(self._of_errors, troubles.of_error(problem))
+        self.send(self._of_errors, run_problems.of_error(problem))
 
-    def tell_backups(self, report: AgentReport, missed_since: datetime | None) -> None:
+    def alert_backups(self, report: AgentReport, missed_since: datetime | None) -> None:
         """Tell whether the backups were made. `missed_since` is the time of the backup before, if that is older than the RPO."""
-        self.tell(BREAKS, troubles.of_breaks(report))
-        is_told = self.tell(BACKUPS, troubles.of_backups(report))
-        if missed_since is not None and report.has_saved and not is_told:
+        self.send(BREAKS, run_problems.of_breaks(report))
+        is_reported = self.send(BACKUPS, run_problems.of_backups(report))
+        if missed_since is not None and report.has_saved and not is_reported:
             # Nobody was told, so no run has failed: none was started.
             text = (
                 f"{socket.gethostname()} did not take a backup for {span_text(report.started - missed_since)} because "
@@ -221,50 +221,50 @@ class Alerts:
         """Note a trouble that the next run tells, unless this one lives to call `tell_results`."""
         for alarm in self._alarms(CHECKS).values():
             self._is_expecting = True
-            alarm.note(troubles.of_interruption(report.copies), SystemClock().now())
+            alarm.note(run_problems.of_interruption(report.copies), SystemClock().now())
 
-    def tell_maintenance(self, report: MaintenanceReport) -> None:
+    def alert_maintenance(self, report: MaintenanceReport) -> None:
         """Tell how the work of a maintainer has ended."""
-        self.tell(MAINTENANCE, troubles.of_maintenance(report))
+        self.send(MAINTENANCE, run_problems.of_maintenance(report))
 
-    def tell_results(self, report: AgentReport, promised: Promised) -> None:
+    def alert_results(self, report: AgentReport, promised: Promised) -> None:
         """Tell how verification and maintenance have ended. Healthchecks also gets a message after each good backup."""
-        checks = troubles.of_checks(report)
-        self.tell(CHECKS, Trouble(unchecked=report.copies) if checks is None and self._is_expecting else checks)
-        self.tell(PROMISES, troubles.of_promises(report, promised))
-        self.tell(RETENTION, troubles.of_retention(report))
+        checks = run_problems.of_checks(report)
+        self.send(CHECKS, ProblemSet(unchecked=report.copies) if checks is None and self._is_expecting else checks)
+        self.send(PROMISES, run_problems.of_promises(report, promised))
+        self.send(RETENTION, run_problems.of_retention(report))
         if report.has_saved:
             healthchecks = [receiver for receiver in self._receivers if receiver.service is Service.HEALTHCHECKS]
             self._send_good_news(f"Backup of {self._cluster} completed", "", healthchecks)
 
-    def tell_silent_hosts(self, silent: Sequence[Heartbeat] | None, shared: Sequence[str], *, has_turn: bool) -> None:
+    def alert_silent_hosts(self, silent: Sequence[Heartbeat] | None, shared: Sequence[str], *, has_turn: bool) -> None:
         """Tell that hosts have fallen silent. All others notice that at once, so it is left to the one that has the turn."""
         is_news = silent is not None and (has_turn or not silent)
-        self.tell(HOSTS, troubles.of_silent_hosts(silent or (), shared) if is_news else None)
+        self.send(HOSTS, run_problems.of_silent_hosts(silent or (), shared) if is_news else None)
 
-    def tell_stalled_archive(self, look: Callable[[], Trouble]) -> None:
+    def alert_stalled_archive(self, check: Callable[[], ProblemSet]) -> None:
         """Tell whether the archives have stopped. `look` may ask the storages, so most runs do not call it."""
         if (alarm := self._alarm(STALLED_ARCHIVE)) is not None:
             checked = alarm.last.checked
             now = SystemClock().now()
-            is_due = checked is None or not checked <= now < checked + STALLED_ARCHIVE.patience
-            self.tell(STALLED_ARCHIVE, look() if is_due else None)
+            is_due = checked is None or not checked <= now < checked + STALLED_ARCHIVE.grace_period
+            self.send(STALLED_ARCHIVE, check() if is_due else None)
 
-    def end_archive_troubles(self, *, keeps_changes: bool) -> None:
+    def resolve_archive_alerts(self, *, keeps_changes: bool) -> None:
         """End the troubles of an archive that backstay.toml no longer asks for. If the timer `keeps_changes`, its own stays."""
         if present_problems(self._state, self._cluster, SystemClock().now()):
             return  # somebody runs `backstay archive` all the same
         for topic in (ARCHIVE, STALLED_ARCHIVE):
             codes = self._present_codes(topic)
             is_of_timer = keeps_changes and CHANGES_UNSAVED.code in codes
-            self.tell(topic, Trouble(is_switched_off=True) if codes and not is_of_timer else None)
+            self.send(topic, ProblemSet(is_switched_off=True) if codes and not is_of_timer else None)
 
     def open_topics(self) -> list[Topic]:
         """The topics with a trouble on this host, or with an alert from another one."""
         elsewhere = {alert.partition(" ")[0] for alert in self.sent_elsewhere}
         return [topic for topic in TOPICS if topic.name in elsewhere or self._present_codes(topic)]
 
-    def tell(self, topic: Topic, trouble: Trouble | None) -> bool:
+    def send(self, topic: Topic, problem_set: ProblemSet | None) -> bool:
         """Send the message that is due about `topic`. Returns whether one was due. `trouble` is None if there is no news."""
         now = SystemClock().now()
         was_due = False
@@ -272,13 +272,13 @@ class Alerts:
         for receiver, alarm in self._alarms(topic).items():
             is_early = self.is_restart_likely and topic in (BACKUPS, PROMISES, VERDICT) and not alarm.last.codes
             if is_early or receiver in self._failed:  # each failed attempt can take half a minute
-                if trouble is not None:
-                    alarm.note(trouble, now)
+                if problem_set is not None:
+                    alarm.note(problem_set, now)
                 continue
             try:
                 with typed_in(self._shell):
-                    is_sent = alarm.tell(
-                        trouble,
+                    is_sent = alarm.send(
+                        problem_set,
                         now,
                         self._environment,
                         is_alone=self._is_alone(),
@@ -302,7 +302,7 @@ class Alerts:
 
     def end_switched_off(self, topic: Topic) -> None:
         """Resolve the alert about work that backstay.toml no longer asks for."""
-        self.tell(topic, Trouble(is_switched_off=True) if self._present_codes(topic) else None)
+        self.send(topic, ProblemSet(is_switched_off=True) if self._present_codes(topic) else None)
 
     @property
     def receivers(self) -> Sequence[Receiver]:
@@ -327,7 +327,7 @@ class Alerts:
         except Exception as defect:  # any error, because perhaps nobody reads the log of this run
             problem = defect if isinstance(defect, errors.BackstayError) else unexpected(defect)
             if not isinstance(problem, errors.RunAtWork):
-                self.tell_error(problem)
+                self.alert_error(problem)
             raise
 
     def _alarms(self, topic: Topic) -> dict[Receiver | None, Alarm]:
@@ -349,10 +349,10 @@ class Alerts:
 
     def _is_alone(self) -> bool:
         """Whether no other cluster has a trouble. At Healthchecks, all clusters share one check, which good news would reset."""
-        return not any(has_trouble(self._state, name) for name in self._other_clusters)
+        return not any(has_open_problem(self._state, name) for name in self._other_clusters)
 
     def _send_good_news(self, subject: str, text: str, receivers: Sequence[Receiver]) -> None:
-        if not receivers or has_trouble(self._state, self._cluster):
+        if not receivers or has_open_problem(self._state, self._cluster):
             return
         message = Message(
             cluster=self._cluster, state="ok", subject=subject, text=text, name=BACKUPS.name, is_last=self._is_alone()

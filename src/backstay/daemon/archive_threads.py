@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from backstay import errors
-from backstay.backups.agent.problems import Problem, Trouble
+from backstay.backups.agent.problems import Problem, ProblemSet
 from backstay.backups.agent.repository_destination import RepositoryCopy
 from backstay.backups.archive.backlog import SharedSnapshot
 from backstay.backups.archive.follower import FollowerStatus, Intervals
@@ -60,7 +60,7 @@ class Archives(Closing):
         self._threads: dict[tuple[str, str], _ArchiveThread] = {}
         self._reports: dict[str, list[_Reports]] = {}
         self._snapshots: dict[str, SharedSnapshot] = {}
-        self._tell: dict[str, Callable[[Trouble], None]] = {}
+        self._notify: dict[str, Callable[[ProblemSet], None]] = {}
         # Alerts have their own thread, because a slow receiver must not delay a follower.
         self._alerting = threading.Thread(target=self._alert, name="archive-alerts", daemon=True)
         self._alerting.start()
@@ -71,7 +71,7 @@ class Archives(Closing):
         copies: Sequence[ConfiguredCopy],
         options: Callable[[], ConnectionOptions],
         state: Path,
-        tell: Callable[[Trouble], None],
+        notify: Callable[[ProblemSet], None],
     ) -> None:
         """Start an archive of `cluster` in each of `copies` that is a repository, unless that archive is already running.
 
@@ -79,7 +79,7 @@ class Archives(Closing):
 
         `state` is the state directory of this host. `tell` sends the alert that is due, if any.
         """
-        self._tell[cluster] = tell
+        self._notify[cluster] = notify
         repositories = [copy for copy in copies if isinstance(copy, RepositoryCopy)]
         for copy in repositories:
             self._stop_if_moved(cluster, copy)
@@ -119,17 +119,17 @@ class Archives(Closing):
 
     def _alert(self) -> None:
         """Tell each change of trouble at once, and repeat it every minute: the last message may have failed, or be a day old."""
-        told: dict[str, tuple[tuple[str, ...], float]] = {}
+        reported: dict[str, tuple[tuple[str, ...], float]] = {}
         is_over = False
         while not is_over:
             is_over = self._is_over.wait(1 / self._scale)
             now = self._clock.monotonic()
             for cluster, own in list(self._reports.items()):
-                trouble = _trouble_of(own, now, self._scale)
-                codes, at = told.get(cluster, (None, now))
-                if trouble is not None and (trouble.codes != codes or now - at >= _RETRY_SECONDS):
-                    told[cluster] = (trouble.codes, now)
-                    self._tell[cluster](trouble)
+                problem_set = _problem_set_of(own, now, self._scale)
+                codes, at = reported.get(cluster, (None, now))
+                if problem_set is not None and (problem_set.codes != codes or now - at >= _RETRY_SECONDS):
+                    reported[cluster] = (problem_set.codes, now)
+                    self._notify[cluster](problem_set)
 
     def _work(
         self,
@@ -168,9 +168,9 @@ class Archives(Closing):
                 is_stopped.wait(_RETRY_SECONDS / self._scale)
 
 
-def _trouble_of(archives: Sequence[_Reports], now: float, scale: float) -> Trouble | None:
+def _problem_set_of(archives: Sequence[_Reports], now: float, scale: float) -> ProblemSet | None:
     """The problems that have lasted long enough. None if there are none, but not every archive is known to work."""
-    failing = [reports for reports in archives if (now - reports.failing_since) * scale >= reports.patience]
+    failing = [reports for reports in archives if (now - reports.failing_since) * scale >= reports.grace_period]
     found = [
         Problem(
             copy=reports.copy,
@@ -183,7 +183,7 @@ def _trouble_of(archives: Sequence[_Reports], now: float, scale: float) -> Troub
     ]
     if not found and not all(reports.is_working for reports in archives):
         return None
-    return Trouble.of(found)
+    return ProblemSet.of(found)
 
 
 class _Reports:
@@ -210,7 +210,7 @@ class _Reports:
         """Whether the archive has no problem, and has stored a batch."""
 
     @property
-    def patience(self) -> float:
+    def grace_period(self) -> float:
         """For how many seconds the present problem causes no alert."""
         return _RESTART_SECONDS if isinstance(self.problem, _OF_RESTART) else _ALERT_SECONDS
 

@@ -33,7 +33,7 @@ from backstay.runtime.workers import ThreadedWorkers, outcome
 
 _log = logging.getLogger(__name__)
 _ASK_SECONDS = 5.0
-_PATIENCE_SECONDS = 20.0
+_WAIT_SECONDS = 20.0
 _CLOCKS_DIFFER = timedelta(seconds=10)
 _WITH_AUTH_STATUS = (3, 5)
 """AuthStatus goes through raft, and crashes an older member that has to apply it, as during a rolling upgrade from 3.4."""
@@ -94,7 +94,7 @@ class AuthWatch:
         copies: Sequence[RepositoryCopy], work: Callable[[RepositoryCopy], Result | None]
     ) -> list[Result]:
         """Return the results of the repositories that respond. If none does, this host acts alone."""
-        results = ThreadedWorkers().work({copy.name: partial(work, copy) for copy in copies}, _PATIENCE_SECONDS)
+        results = ThreadedWorkers().work({copy.name: partial(work, copy) for copy in copies}, _WAIT_SECONDS)
         return [one for one in results.values() if one is not None and not isinstance(one, errors.BackstayError)]
 
 

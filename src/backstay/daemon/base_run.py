@@ -116,10 +116,10 @@ class BaseRun(ABC):
             return ExitStatus.OK
         with self._lock():
             has_crashed = result.status == "1" and self._alerts.has_sent_error
-            if not self._alerts.tell_killed_run(self._journal.unfinished_attempt(self.role)) and not has_crashed:
+            if not self._alerts.alert_killed_run(self._journal.unfinished_attempt(self.role)) and not has_crashed:
                 directories = (self._state, temporary_directory(), scratch_place(self._access.environment))
                 host = LocalHost(self._access.root)
-                self._alerts.tell_failed_unit(explain_failure(result, self._cluster.name, directories, host))
+                self._alerts.alert_failed_unit(explain_failure(result, self._cluster.name, directories, host))
         if has_crashed:  # that run has looked at etcd
             self.publish_metrics()
         else:
@@ -170,7 +170,7 @@ class BaseRun(ABC):
 
     def _report_killed_run(self) -> None:
         began = self._journal.unfinished_attempt(self.role)
-        self._alerts.tell_killed_run(began)
+        self._alerts.alert_killed_run(began)
         if began is not None:
             self.publish_metrics()
 

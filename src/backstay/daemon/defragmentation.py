@@ -14,7 +14,7 @@ from backstay.backups.agent.last_defragmentation import (
     read_last_defragmentation,
     store_last_defragmentation,
 )
-from backstay.backups.agent.problems import Problem, Trouble
+from backstay.backups.agent.problems import Problem, ProblemSet
 from backstay.backups.agent.scheduler import AgentReport
 from backstay.config.model import Cluster
 from backstay.daemon.alerts import Alerts
@@ -53,7 +53,7 @@ class ScheduledDefragmentation:
         self._has_claim = False
         self._waiting: datetime | None = None
         """The scheduled time of the round that waits for its backup."""
-        self._trouble: Trouble | None = None
+        self._problem_set: ProblemSet | None = None
         self.entries: list[Entry] = []
         """What belongs in the audit log."""
 
@@ -79,9 +79,9 @@ class ScheduledDefragmentation:
         """Run the claimed round if `report` has a verified backup, and send the alert that is due."""
         if self._waiting is not None:
             self._run(self._waiting, report)
-        if self._trouble is None and not open_problems(self._state, self._cluster.name, (DEFRAGMENTATION,)):
-            self._trouble = Trouble()  # `backstay defragment` may have resolved it
-        self._alerts.tell(DEFRAGMENTATION, self._trouble)
+        if self._problem_set is None and not open_problems(self._state, self._cluster.name, (DEFRAGMENTATION,)):
+            self._problem_set = ProblemSet()  # `backstay defragment` may have resolved it
+        self._alerts.send(DEFRAGMENTATION, self._problem_set)
 
     @property
     def _rules(self) -> Rules:
@@ -94,7 +94,7 @@ class ScheduledDefragmentation:
             claim = claim_round(client, start, WINDOW + timedelta(minutes=10))
         if claim is Claim.DONE:
             self._store(start, "completed by another host")
-            self._trouble = Trouble()
+            self._problem_set = ProblemSet()
         if claim is not Claim.OWN:
             return False
         self._has_claim = True
@@ -136,7 +136,7 @@ class ScheduledDefragmentation:
             return
         freed = size_text(sum(max(member.before - member.after, 0) for member in done))
         self._succeed(start, f"reclaimed {freed} on {counted(len(done), 'member')}")
-        self._trouble = Trouble.of(skipped)
+        self._problem_set = ProblemSet.of(skipped)
         if done:
             took = round((self._clock.now() - begun) / timedelta(milliseconds=1))
             self.entries.append(
@@ -150,15 +150,15 @@ class ScheduledDefragmentation:
 
     def _succeed(self, start: datetime, summary: str) -> None:
         self._store(start, summary)
-        self._trouble = Trouble()
+        self._problem_set = ProblemSet()
         with suppress(errors.BackstayError), Client(self._connect(), clock=self._clock) as client:
             mark_done(client, start)
 
     def _fail(self, start: datetime, problem: errors.BackstayError, members: int = 0) -> None:
         evidence = f"the defragmentation scheduled for {start:%Y-%m-%d %H:%M} UTC failed: {problem}"
         remedy = problem.next_step if isinstance(problem, errors.DefragmentRefused) else DEFRAGMENTATION_FAILED.remedy
-        self._trouble = Trouble.of([Problem(code=DEFRAGMENTATION_FAILED.code, evidence=evidence, remedy=remedy)])
-        self._alerts.tell(DEFRAGMENTATION, self._trouble)  # first, because this run may be killed too
+        self._problem_set = ProblemSet.of([Problem(code=DEFRAGMENTATION_FAILED.code, evidence=evidence, remedy=remedy)])
+        self._alerts.send(DEFRAGMENTATION, self._problem_set)  # first, because this run may be killed too
         # Without the claim, the next run tries again, or learns that another host has succeeded.
         if self._has_claim:
             self._store(start, "failed")

@@ -9,7 +9,7 @@ from datetime import datetime
 from backstay.backups.agent.alert_receivers import Receiver
 from backstay.backups.agent.extra_backup import ExtraBackups
 from backstay.backups.agent.scheduler import AgentReport, CopyOutcome
-from backstay.backups.deletions.look import DeletionWatch
+from backstay.backups.deletions.scanner import DeletionWatch
 from backstay.config.model import Cluster
 from backstay.daemon.alerts import Alerts
 from backstay.errors.known_values import typed_in

@@ -15,7 +15,7 @@ from pathlib import Path
 from backstay import errors
 from backstay.backups.agent.alerts import ETCD, read_etcd_health
 from backstay.backups.agent.etcd_health import ABSENCES, TIMED_OUT, UNREACHABLE, EtcdHealth
-from backstay.backups.agent.problems import Problem, Trouble
+from backstay.backups.agent.problems import Problem, ProblemSet
 from backstay.config.model import Cluster
 from backstay.daemon.alerts import Alerts
 from backstay.durable import LocalDisk
@@ -61,35 +61,35 @@ class EtcdWatch:
     alerts: Alerts
     clock: Clock
 
-    def keep(self, answer: EtcdAnswer, *, at_once: bool, is_outage_told: bool, last_backup: datetime | None) -> None:
+    def keep(self, answer: EtcdAnswer, *, at_once: bool, is_outage_alerted: bool, last_backup: datetime | None) -> None:
         """Look if it is time, or if etcd's `answer` to this run is news.
 
         `is_outage_told`: a failed backup has already said that etcd cannot be read.
         """
         last = read_etcd_health(self.state, self.cluster.name)
         had_outage = last is not None and last.has_outage
-        told = last.problems if last is not None else ()
+        reported = last.problems if last is not None else ()
         if not self.cluster.watch:
             silence = () if answer.serves_here else (_silence(answer),)
-            trouble = Trouble(pending=silence, is_switched_off=True)
-            self.alerts.tell(ETCD, trouble if told or silence or had_outage else None)
-        elif at_once or had_outage or not answer.is_sound or self._is_time(last, last_backup):
-            look = partial(self._look, told, answer, is_outage_told)
-            (found,) = ThreadedWorkers().work({"watch": look}, DEADLINE_SECONDS).values()
+            problem_set = ProblemSet(pending=silence, is_switched_off=True)
+            self.alerts.send(ETCD, problem_set if reported or silence or had_outage else None)
+        elif at_once or had_outage or not answer.is_intact or self._is_time(last, last_backup):
+            check = partial(self._check, reported, answer, is_outage_alerted)
+            (found,) = ThreadedWorkers().work({"watch": check}, DEADLINE_SECONDS).values()
             if isinstance(found, errors.BackstayError):
                 _log.info("the etcd health check could not be completed: %s", found)
-                found = _after_failed_look(found, last)
-            self.alerts.tell(ETCD, with_answer(found, answer, told, is_outage_told=is_outage_told))
+                found = _after_failed_check(found, last)
+            self.alerts.send(ETCD, with_answer(found, answer, reported, is_outage_alerted=is_outage_alerted))
 
     def _is_time(self, last: EtcdHealth | None, last_backup: datetime | None) -> bool:
         if last is None:
             return True
         has_compared_members = file_status.exists(StateDirectory(self.state).hashes)
         backup_age = self.clock.now() - last_backup if last_backup is not None and has_compared_members else None
-        interval = interval_of_looks(is_in_trouble=bool(last.problems), backup_age=backup_age)
+        interval = check_interval(has_open_problem=bool(last.problems), backup_age=backup_age)
         return not timedelta() <= self.clock.now() - last.checked < interval
 
-    def _look(self, told: tuple[Problem, ...], answer: EtcdAnswer, is_outage_told: bool) -> Trouble:
+    def _check(self, reported: tuple[Problem, ...], answer: EtcdAnswer, is_outage_alerted: bool) -> ProblemSet:
         paths = StateDirectory(self.state).cluster(self.cluster.name)
         history = read_history(paths.etcd_history)
         host = LocalHost(self.root)
@@ -103,34 +103,36 @@ class EtcdWatch:
         cells = marked_facts(facts, host) if outcome.findings or outcome.pending else []
         marked = [(f"{cell.row} of {cell.member}", cell.text) for cell in cells]
         of_outage = {UNREACHABLE, CREDENTIALS_REFUSED.code}
-        left_out = of_outage - {problem.code for problem in told} if is_outage_told else set()
+        left_out = of_outage - {problem.code for problem in reported} if is_outage_alerted else set()
         seen = list(_problems_of((*outcome.findings, *outcome.pending), marked))
         due = {finding.code for finding in outcome.findings} - left_out
-        kept = {problem.code for problem in told} & outcome.undecided
-        present = {problem.code: problem for problem in (*told, *seen)}
-        trouble = Trouble.of(present[code] for code in due | kept)
+        kept = {problem.code for problem in reported} & outcome.undecided
+        present = {problem.code: problem for problem in (*reported, *seen)}
+        problem_set = ProblemSet.of(present[code] for code in due | kept)
         return replace(
-            trouble,
-            pending=tuple(problem for problem in seen if problem.code not in trouble.codes),
-            is_switched_off=any(problem.code in acceptable(self.cluster.accept_warnings) for problem in told),
+            problem_set,
+            pending=tuple(problem for problem in seen if problem.code not in problem_set.codes),
+            is_switched_off=any(problem.code in acceptable(self.cluster.accept_warnings) for problem in reported),
         )
 
 
-def with_answer(trouble: Trouble, answer: EtcdAnswer, told: Sequence[Problem], *, is_outage_told: bool) -> Trouble:
+def with_answer(
+    problem_set: ProblemSet, answer: EtcdAnswer, reported: Sequence[Problem], *, is_outage_alerted: bool
+) -> ProblemSet:
     """`trouble` after etcd's `answer` to this run, which counts even if the look has failed.
 
     An outage is told when it has lasted, or together with a problem that was not `told` yet: that may be its cause.
     """
-    if answer.serves_here or any(problem.code in ABSENCES for problem in trouble.problems):
-        return trouble
-    absences = [problem for problem in trouble.pending if problem.code in ABSENCES]
-    others = tuple(problem for problem in trouble.pending if problem not in absences)
+    if answer.serves_here or any(problem.code in ABSENCES for problem in problem_set.problems):
+        return problem_set
+    absences = [problem for problem in problem_set.pending if problem.code in ABSENCES]
+    others = tuple(problem for problem in problem_set.pending if problem not in absences)
     if not absences and (answer.is_outage or not others):
         absences = [_silence(answer)]
-    has_news = not {problem.code for problem in told}.issuperset(trouble.codes)
-    if (answer.is_lasting_outage or (answer.is_outage and has_news)) and not is_outage_told:
-        return replace(Trouble.of((*trouble.problems, *absences)), pending=others)
-    return replace(trouble, pending=(*absences, *others))
+    has_news = not {problem.code for problem in reported}.issuperset(problem_set.codes)
+    if (answer.is_lasting_outage or (answer.is_outage and has_news)) and not is_outage_alerted:
+        return replace(ProblemSet.of((*problem_set.problems, *absences)), pending=others)
+    return replace(problem_set, pending=(*absences, *others))
 
 
 def _silence(answer: EtcdAnswer) -> Problem:
@@ -140,26 +142,26 @@ def _silence(answer: EtcdAnswer) -> Problem:
     return Problem(code=UNREACHABLE, evidence=f"{what} ({answer.evidence})")
 
 
-def interval_of_looks(*, is_in_trouble: bool, backup_age: timedelta | None) -> timedelta:
+def check_interval(*, has_open_problem: bool, backup_age: timedelta | None) -> timedelta:
     """The time between two looks. `backup_age` is that of the last backup, if the cluster has members to compare.
 
     With the usual interval, a timer of two minutes looks every six, and may miss the compaction that covers this backup.
     """
     earliest, latest = HASHES_SHOW
     awaits_hashes = backup_age is not None and earliest <= backup_age < latest
-    return SHORT_INTERVAL if is_in_trouble or awaits_hashes else INTERVAL
+    return SHORT_INTERVAL if has_open_problem or awaits_hashes else INTERVAL
 
 
-def _after_failed_look(error: errors.BackstayError, last: EtcdHealth | None) -> Trouble:
+def _after_failed_check(error: errors.BackstayError, last: EtcdHealth | None) -> ProblemSet:
     """The `last` look must not pass for the present state. An etcd that is too slow for two looks in a row deserves an alert."""
     is_late = isinstance(error, errors.CopyLate)
     why = f"it timed out after {DEADLINE_SECONDS:g} seconds" if is_late else str(error)
     failure = Problem(code="checks-unfinished", evidence=f"the etcd health check could not be completed: {why}")
     if last is None:
-        return Trouble(pending=(failure,))
+        return ProblemSet(pending=(failure,))
     if is_late and failure in last.seen:
-        return Trouble.of((*last.problems, failure))
-    return Trouble(last.problems, pending=(failure,))
+        return ProblemSet.of((*last.problems, failure))
+    return ProblemSet(last.problems, pending=(failure,))
 
 
 def _problems_of(findings: Sequence[Finding], marked: Sequence[tuple[str, str]]) -> Iterator[Problem]:
@@ -172,7 +174,7 @@ def _problems_of(findings: Sequence[Finding], marked: Sequence[tuple[str, str]])
         more = f"; and {len(others)} more" if others else ""
         is_timeout = code == UNREACHABLE and all(one.evidence.startswith(TIMEOUT) for one in (first, *others))
         evidence = f"{TIMED_OUT if is_timeout else catalogue()[code].headline} ({first.sentence}{more})"
-        unsaid = [f"{place}: {text}" for place, text in marked if text.strip('"') not in evidence]
-        if code in _WITHOUT_CAUSE and unsaid:
-            evidence += f". Diagnostic details: {'. '.join(unsaid[:_MOST_FACTS])}"
+        unreported = [f"{place}: {text}" for place, text in marked if text.strip('"') not in evidence]
+        if code in _WITHOUT_CAUSE and unreported:
+            evidence += f". Diagnostic details: {'. '.join(unreported[:_MOST_FACTS])}"
         yield Problem(code=code, evidence=evidence, remedy=first.remedy)

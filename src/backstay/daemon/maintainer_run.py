@@ -8,7 +8,7 @@ from backstay.backups.agent.maintainer import MaintenanceReport, maintain, pause
 from backstay.backups.agent.metrics import (
     MAINTAINER,
     exposition,
-    trouble_samples,
+    problem_samples,
 )
 from backstay.daemon.base_run import BaseRun
 from backstay.daemon.options import RunResult
@@ -41,7 +41,7 @@ class MaintainerRun(BaseRun):
                 "only tests, merges and prunes existing backups",
                 next_step="omit --identity and --passphrase, and unset BACKSTAY_IDENTITY and BACKSTAY_PASSPHRASE",
             )
-        _tell_role(self._access, self._reporter)
+        _report_role(self._access, self._reporter)
 
     def maintain(self) -> MaintenanceReport:
         """Verify, drill, merge and delete in every copy."""
@@ -72,7 +72,7 @@ class MaintainerRun(BaseRun):
     def alert_about_checks(self, report: MaintenanceReport) -> None:
         """Tell what the maintenance has found, or could not do. A pause ends no trouble."""
         if report.outcomes:
-            self._alerts.tell_maintenance(report)
+            self._alerts.alert_maintenance(report)
 
     def result(self, report: MaintenanceReport) -> RunResult:
         """What the command shows."""
@@ -82,7 +82,7 @@ class MaintainerRun(BaseRun):
         # A maintainer reaches no verdict. That of the agent has what it finds in the repositories.
         problems = open_problems(self._state, self._cluster.name, (MAINTENANCE,))
         measured = self._samples(archives={})
-        measured += trouble_samples(self._cluster.name, ((problem.copy, problem.code) for problem in problems))
+        measured += problem_samples(self._cluster.name, ((problem.copy, problem.code) for problem in problems))
         if file := self._metrics_file():
             # The agent runs more often, so its numbers are newer where both have a series.
             self._write_metrics(file, exposition(measured, without=series_beside(file)))
@@ -90,7 +90,7 @@ class MaintainerRun(BaseRun):
         self._push_metrics(measured, replaces_group=True)
 
 
-def _tell_role(access: Access, reporter: Reporter) -> None:
+def _report_role(access: Access, reporter: Reporter) -> None:
     """Tell that a run makes no backup because of a variable, which may have been set for another command."""
     names = ("BACKSTAY_IDENTITY", "BACKSTAY_PASSPHRASE")
     if not access.identity_files and (given := next((name for name in names if access.environment.get(name)), "")):

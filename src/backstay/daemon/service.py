@@ -21,7 +21,7 @@ from backstay.runtime.signals import Terminated
 from backstay.runtime.workers import unexpected
 from backstay.telemetry import Reporter
 
-_LOOK_SECONDS = SERVICE_PAUSE.total_seconds()
+_POLL_SECONDS = SERVICE_PAUSE.total_seconds()
 _LONGEST_PAUSE_SECONDS = LONGEST_SERVICE_PAUSE.total_seconds()
 
 
@@ -29,7 +29,7 @@ def serve(options: RunOptions, show: Callable[[RunResult], None], reporter: Repo
     """Make a run every minute. Shows the first, and those with work. Raises `RunAtWork`, and the errors of the first run."""
     resolve_lazy_imports()
     options = replace(options, is_service=True)
-    pause = _LOOK_SECONDS
+    pause = _POLL_SECONDS
 
     def show_work(result: RunResult) -> None:
         nonlocal pause
@@ -47,7 +47,7 @@ def serve(options: RunOptions, show: Callable[[RunResult], None], reporter: Repo
                     run = load_run(options, reporter)
                     run_once(run, show_work, archives)
                 except Exception as defect:  # any error: the command must survive one failed check
-                    pause = _LOOK_SECONDS
+                    pause = _POLL_SECONDS
                     problem = defect if isinstance(defect, errors.BackstayError) else unexpected(defect)
                     reporter.warn(
                         f"the run failed and will be retried in one minute: {problem}", code=problem.kind.code
@@ -60,7 +60,7 @@ def _pause_after(result: RunResult, last_pause: float) -> float:
     """A maintainer repeats a failed drill in each run, so it waits longer each time. An agent's runs keep their own pauses."""
     if isinstance(result.report, MaintenanceReport) and result.report.exit_status is not errors.ExitStatus.OK:
         return min(2 * last_pause, _LONGEST_PAUSE_SECONDS)
-    return _LOOK_SECONDS
+    return _POLL_SECONDS
 
 
 @contextmanager

@@ -9,7 +9,7 @@ from backstay import errors
 from backstay.backups.agent.scheduler import AgentReport
 from backstay.config.parser import load
 from backstay.daemon.agent_run import AgentRun
-from backstay.daemon.alerts import tell_invalid_configuration
+from backstay.daemon.alerts import alert_invalid_configuration
 from backstay.daemon.maintainer_run import MaintainerRun
 from backstay.daemon.options import RunOptions, RunResult
 from backstay.errors import ExitStatus
@@ -42,7 +42,7 @@ def back_up_now(options: RunOptions, reporter: Reporter) -> AgentReport:
 
 def _run_agent(run: AgentRun, show: Show, archives: Archives | None) -> ExitStatus:
     with run.attempt(), run.keeping_changes():  # first, and then every 90 seconds: etcd soon forgets them
-        run.look_for_deletions()  # while this host knows the keys of the previous backup
+        run.check_deletions()  # while this host knows the keys of the previous backup
         report = run.back_up()
         report = run.save_deleted(report, has_backed_up=True)
         # A drill can take long, or be killed. So people, and then the other hosts, learn about the backups first.
@@ -51,7 +51,7 @@ def _run_agent(run: AgentRun, show: Show, archives: Archives | None) -> ExitStat
         report = run.resume_changes(report)
         report = run.drill_and_delete(report)
         if report.has_saved:  # no timer has started another run meanwhile
-            run.look_for_deletions()
+            run.check_deletions()
             report = run.save_deleted(report)
         run.alert_about_checks(report)
         run.defragment(report)  # after the backup that it needs has been verified
@@ -81,7 +81,7 @@ def load_run(options: RunOptions, reporter: Reporter) -> AgentRun | MaintainerRu
         configuration = load(file)
     except errors.ConfigurationInvalid as problem:
         if not options.is_dry_run:
-            tell_invalid_configuration(file, problem, options.cluster, options.access, reporter)
+            alert_invalid_configuration(file, problem, options.cluster, options.access, reporter)
         raise
     role = MaintainerRun if not options.is_backup and _is_maintainer(options.access) else AgentRun
     return role(options, file, configuration, reporter)

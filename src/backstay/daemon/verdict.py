@@ -10,7 +10,7 @@ from datetime import datetime, timedelta
 from pathlib import Path
 
 from backstay import errors
-from backstay.backups.agent import troubles, unsaved_changes
+from backstay.backups.agent import run_problems, unsaved_changes
 from backstay.backups.agent.alerts import BREAKS, STALLED_ARCHIVE, TOPICS, VERDICT, open_problems
 from backstay.backups.agent.auth_changes import read_auth_memory
 from backstay.backups.agent.journal import RunMemory
@@ -23,9 +23,9 @@ from backstay.backups.agent.last_verdict import (
     read_last_verdict,
     store_last_verdict,
 )
-from backstay.backups.agent.metrics import trouble_labels
+from backstay.backups.agent.metrics import problem_labels
 from backstay.backups.agent.objectives import Promised
-from backstay.backups.agent.problems import Trouble
+from backstay.backups.agent.problems import ProblemSet
 from backstay.backups.agent.repository_destination import RepositoryCopy
 from backstay.backups.agent.scheduler import AgentReport
 from backstay.backups.agent.status import ARCHIVE_PAUSE, ClusterStatus
@@ -33,7 +33,7 @@ from backstay.backups.archive.status_files import read_reports
 from backstay.config.model import Cluster
 from backstay.daemon.alerts import Alerts
 from backstay.durable import LocalDisk
-from backstay.findings.backups import TROUBLE_OPEN
+from backstay.findings.backups import PROBLEM_OPEN
 from backstay.jobs.backup.destinations import Wiring, recorded_promise
 from backstay.jobs.backup.etcd_answer import EtcdAnswer
 from backstay.jobs.status.configured import cluster_status, kept_changes, problems_of_host
@@ -90,10 +90,10 @@ class RunVerdict:
         wiring = replace(wiring, reporter=SilentReporter(), reads_only_new=True)
         silent = {outcome.name: outcome.failure for outcome in report.outcomes if isinstance(outcome.failure, _SILENT)}
         status = cluster_status(self._cluster, self._promise, wiring, unreachable=silent, is_own_run=True)
-        if status.troubles and not report.due:
+        if status.problems and not report.due:
             ask_other_hosts()
-        self._tell_unsaved_changes(status, report, etcd)
-        self._tell(status, has_worked=bool(report.due))
+        self._alert_unsaved_changes(status, report, etcd)
+        self._notify(status, has_worked=bool(report.due))
         entry = entry_of(status, recorded_promise(self._cluster, self._promise), is_outage=etcd.is_lasting_outage)
         if self._last is None or is_news(entry, self._last.recorded):
             spool.add([entry])
@@ -102,7 +102,7 @@ class RunVerdict:
         self._last = LastVerdict(
             time=now,
             basis=self._basis(etcd, report.memory, now),
-            troubles=tuple(trouble_labels(status)),
+            troubles=tuple(problem_labels(status)),
             recorded=entry,
         )
         store_last_verdict(self._state, self._cluster.name, self._last, LocalDisk())
@@ -111,36 +111,40 @@ class RunVerdict:
         spool.send(answering, ThreadedWorkers(), self._promise.reach.total_seconds())
         return status
 
-    def trouble_labels(self, memory: RunMemory) -> Sequence[tuple[str, str]]:
+    def problem_labels(self, memory: RunMemory) -> Sequence[tuple[str, str]]:
         """The troubles of the last verdict, and the problems of a run that has ended before it could reach a new one."""
         own = problems_of_host(self._cluster, self._state, memory, is_running=False)
-        labels = ((problem.copy, code) for problem in own for code in (TROUBLE_OPEN.code, problem.code))
+        labels = ((problem.copy, code) for problem in own for code in (PROBLEM_OPEN.code, problem.code))
         return [*(self._last.troubles if self._last is not None else ()), *labels]
 
-    def _tell(self, status: ClusterStatus, *, has_worked: bool) -> None:
-        self._alerts.tell(BREAKS, troubles.of_held_breaks(status))
-        told = [problem.key for problem in open_problems(self._state, self._cluster.name, (VERDICT,))]
-        trouble = troubles.of_verdict(status, self._alerts.open_topics(), told)
+    def _notify(self, status: ClusterStatus, *, has_worked: bool) -> None:
+        self._alerts.send(BREAKS, run_problems.of_held_breaks(status))
+        reported = [problem.key for problem in open_problems(self._state, self._cluster.name, (VERDICT,))]
+        problem_set = run_problems.of_verdict(status, self._alerts.open_topics(), reported)
         if not has_worked:  # between two backups, a storage may be restarted without an alert
             seen = self._last.troubles if self._last is not None else ()
             lasting = [
                 problem
-                for problem in trouble.problems
+                for problem in problem_set.problems
                 if (problem.copy, problem.code) in seen or route_of(problem.code).is_immediate
             ]
-            trouble = Trouble.of(lasting, trouble.unchecked)
-        self._alerts.tell(VERDICT, trouble)
+            problem_set = ProblemSet.of(lasting, problem_set.unchecked)
+        self._alerts.send(VERDICT, problem_set)
 
-    def _tell_unsaved_changes(self, status: ClusterStatus, report: AgentReport, etcd: EtcdAnswer) -> None:
+    def _alert_unsaved_changes(self, status: ClusterStatus, report: AgentReport, etcd: EtcdAnswer) -> None:
         """A host that was off gets one run to catch up. A dead etcd, and backups that all fail, have their own alerts."""
         if self._promise.changes_kept is None:
             return
-        trouble = troubles.of_unsaved_changes(status)
-        is_etcd_told = self._cluster.watch and not etcd.serves_here
-        are_backups_told = all(report.memory.of(name).failures for name in report.copies)
-        if trouble is not None and trouble.problems and (is_etcd_told or are_backups_told or not self._was_paused):
-            trouble = None
-        self._alerts.tell(STALLED_ARCHIVE, trouble)
+        problem_set = run_problems.of_unsaved_changes(status)
+        is_etcd_alerted = self._cluster.watch and not etcd.serves_here
+        are_backups_alerted = all(report.memory.of(name).failures for name in report.copies)
+        if (
+            problem_set is not None
+            and problem_set.problems
+            and (is_etcd_alerted or are_backups_alerted or not self._was_paused)
+        ):
+            problem_set = None
+        self._alerts.send(STALLED_ARCHIVE, problem_set)
 
     def _basis(self, etcd: EtcdAnswer, memory: RunMemory, now: datetime) -> str:
         """A digest of all that can change the verdict, and that this host sees without a request."""

@@ -26,7 +26,7 @@ from backstay.runtime.clock import Clock
 from backstay.runtime.wait import poll, retry
 
 LOCK = b"/backstay/maintenance"
-PATIENCE_SECONDS = 600.0
+WAIT_SECONDS = 600.0
 CATCHING_UP_SECONDS = 60.0
 _LEASE_SECONDS = 60
 _POLL_SECONDS = 0.5
@@ -130,7 +130,7 @@ def _same_member(planned: Round, turn: Turn) -> Turn:
 def _defragment(options: ConnectionOptions, turn: Turn, clock: Clock, *, must_follow: bool) -> Defragmented:
     """Defragment one member, and wait until it serves again. Raises `DefragmentUnfinished` if it does not."""
     begun = clock.monotonic()
-    with Client(replace(options.only(turn.endpoint), long_timeout_seconds=PATIENCE_SECONDS), clock=clock) as client:
+    with Client(replace(options.only(turn.endpoint), long_timeout_seconds=WAIT_SECONDS), clock=clock) as client:
         status = client.maintenance.status()
         if must_follow and status.is_leader:
             raise errors.DefragmentRefused(
@@ -145,11 +145,11 @@ def _defragment(options: ConnectionOptions, turn: Turn, clock: Clock, *, must_fo
                 next_step="specify each member's address with --endpoints instead of a load balancer address",
             )
         try:
-            client.maintenance.defragment(timeout_seconds=PATIENCE_SECONDS)
+            client.maintenance.defragment(timeout_seconds=WAIT_SECONDS)
         except _UNKNOWN_OUTCOMES as problem:
             raise _unfinished(turn, f"the member may still be defragmenting: {problem.what}") from problem
         last_response = clock.monotonic()
-        for _ in poll(clock, timeout=begun + 2 * PATIENCE_SECONDS - clock.monotonic(), interval=_POLL_SECONDS):
+        for _ in poll(clock, timeout=begun + 2 * WAIT_SECONDS - clock.monotonic(), interval=_POLL_SECONDS):
             after = _size_when_serving(client)
             if after is not None:
                 return Defragmented(turn.name, str(turn.endpoint), turn.size, after, clock.monotonic() - begun)

@@ -129,7 +129,7 @@ def diagnose_with(checks: Sequence[Check], facts: Facts, skipped: Collection[str
     if accepted := tuple(finding for finding in findings if is_accepted(finding, codes)):
         others = (finding for finding in findings if finding not in accepted)
         diagnosis = replace(diagnose(others, facts, checks_members=quorum.members in checks), accepted=accepted)
-    fine = sound_subjects(checks, facts)
+    fine = healthy_subjects(checks, facts)
     background = background_for(diagnosis.cause, diagnosis.sentence, facts.vitals, [traces_of(facts)], fine)
     sheet = sheet_of(facts, host) if not facts.upgrade_to and facts.blocked is None else FactSheet()
     sheet = of_checks(sheet, checks) if diagnosis.cause == NONE else sheet
@@ -270,7 +270,7 @@ def main_warning(findings: Iterable[Finding]) -> Finding | None:
     return max((finding for finding in findings if finding.severity is Severity.WARNING), key=_importance, default=None)
 
 
-def sound_subjects(checks: Collection[Check], facts: Facts) -> tuple[str, ...]:
+def healthy_subjects(checks: Collection[Check], facts: Facts) -> tuple[str, ...]:
     """The usual suspects that were looked at, and about which there is no finding."""
     suspects = (
         ("disk space", disk.space, bool(facts.disks)),
@@ -422,7 +422,9 @@ def _advised(diagnosis: Diagnosis, given: Advice, explained: set[str]) -> Diagno
     """Add the advice. It replaces the general remedies of the findings that it explains, which might contradict it."""
     if isinstance(given, Unknown):
         diagnosis = replace(diagnosis, is_unfinished=not given.is_of_peers)
-        given = Decision(f"check {given.what}, then run doctor again before making any changes", given.look, given)
+        given = Decision(
+            f"check {given.what}, then run doctor again before making any changes", given.inspect_command, given
+        )
     if isinstance(given, Repair):
         cause = options("--cause", [] if given.is_safe else [diagnosis.cause])
         fix = suggest(OWN, "sudo backstay doctor --fix{}{}", cause, Command(" --yes" if given.is_requested else ""))
@@ -430,7 +432,7 @@ def _advised(diagnosis: Diagnosis, given: Advice, explained: set[str]) -> Diagno
     elif isinstance(given, Command):
         diagnosis = replace(diagnosis, next_command=given)
     else:
-        diagnosis = replace(diagnosis, next_command=given.look, decision=given.task)
+        diagnosis = replace(diagnosis, next_command=given.inspect_command, decision=given.task)
         if (unknown := given.unknown) is not None:
             diagnosis = replace(diagnosis, own_summary=diagnosis.summary if unknown.is_of_peers else "")
             diagnosis = replace(

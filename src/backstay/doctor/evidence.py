@@ -7,7 +7,7 @@ from backstay.doctor import recovery
 from backstay.doctor.facts import Facts
 from backstay.doctor.subjects.network import lossy_links
 from backstay.doctor.subjects.stalls import finding_of
-from backstay.doctor.vitals.ailments import find_ailments
+from backstay.doctor.vitals.diagnosed_causes import diagnose_causes
 from backstay.doctor.vitals.episodes import Course, clock_text
 from backstay.doctor.vitals.log_events import Complaint, commonest_complaint, newest_fatal
 from backstay.doctor.vitals.member import HOUR, Vitals
@@ -66,22 +66,22 @@ def evidence_beside(answer: str, members: Sequence[Vitals], traces: Sequence[Tra
     ]
     changes = "; ".join(f"{', '.join(one.changed)} on {one.member}" for one in traces if one.changed)
     losses = max((one.losses for one in traces), key=len, default=())  # both ends of a link report it
-    unsaid = [loss for loss in losses if loss not in answer]
-    seen = "; ".join(filter(None, (*unsaid, symptoms_text(symptoms))))
-    return Background(seen=seen, log=_telling_line(logs, answer + seen), changed=changes)
+    unreported = [loss for loss in losses if loss not in answer]
+    seen = "; ".join(filter(None, (*unreported, symptoms_text(symptoms))))
+    return Background(seen=seen, log=_most_relevant_line(logs, answer + seen), changed=changes)
 
 
 def past_of(members: Sequence[Vitals]) -> tuple[str, ...]:
     """The troubles that are over. Without any, the restarts of the last minutes, which may have been planned."""
-    past = (one for one in find_ailments(members) if one.course is Course.OVER)
-    troubles = tuple(finding_of(one).sentence if one.member else one.evidence for one in past)
+    past = (one for one in diagnose_causes(members) if one.course is Course.OVER)
+    problems = tuple(finding_of(one).sentence if one.member else one.evidence for one in past)
     restarts = {member.name: quick_restarts(member) for member in members}
-    return troubles or tuple(
+    return problems or tuple(
         f"{name} has just restarted ({count} restarts in total)" for name, count in restarts.items() if count
     )
 
 
-def _telling_line(logs: Sequence[Traces], shown: str) -> str:
+def _most_relevant_line(logs: Sequence[Traces], shown: str) -> str:
     """The newest fatal line, else the commonest complaint."""
     if fatal := [(one.fatal, one.member) for one in logs if one.fatal]:
         line, member = max(fatal, key=lambda pair: pair[0].last)

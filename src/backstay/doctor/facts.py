@@ -425,7 +425,7 @@ class Facts:
     accepted_codes: tuple[str, ...] = ()
     named_files: Maybe[tuple[tuple[Path, Survey], ...]] = ()
     """The verification of each file in these directories."""
-    backup_troubles: Maybe[tuple[Finding, ...]] = ()
+    backup_problems: Maybe[tuple[Finding, ...]] = ()
     """The troubles that `backstay status` shows for the cluster of this etcd."""
     repositories: tuple[str, ...] = ()
     earlier: Maybe[EarlierHistory | None] = None

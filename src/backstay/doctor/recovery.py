@@ -46,8 +46,8 @@ _STAND_BY = suggest(OWN, "sudo backstay recover --stand-by")
 def restore(facts: Facts) -> Advice:
     """The advice for a cause that lies in the data."""
     if facts.is_of_snapshot and isinstance(facts.stored, StoredFacts):
-        look = suggest(OWN, "backstay snapshot verify {}", typed(facts.stored.path))
-        return Decision("restore a different backup instead of this file", look)
+        inspect_command = suggest(OWN, "backstay snapshot verify {}", typed(facts.stored.path))
+        return Decision("restore a different backup instead of this file", inspect_command)
     state = state_of(facts)
     own, decided = state.members[0], decide(state)
     missing = decided.missing if isinstance(decided, verdicts.Start) else ()
@@ -74,7 +74,7 @@ def restore(facts: Facts) -> Advice:
 
 def checked(given: Advice, facts: Facts) -> Advice:
     """`given`, unless it begins a recovery that `recover` would refuse; then the step that `recover` needs first."""
-    command = given.look if isinstance(given, Decision) else given
+    command = given.inspect_command if isinstance(given, Decision) else given
     if facts.refusal is None or not isinstance(command, Command) or not _begins_recovery(command):
         return given
     is_kubelet_stopped = not isinstance(facts.units, Unknown) and facts.units.get(KUBELET) is UnitState.INACTIVE
@@ -161,12 +161,12 @@ def _choose_side(own: MemberState, other: MemberState, facts: Facts) -> Decision
         other.name,
         joining,
     )
-    look = (
+    inspect_command = (
         suggest(OWN, "sudo backstay keys live --count --endpoints {}{}", other.url, _certificates(facts))
         if other.url
         else _doctor_on(other, facts)
     )
-    return Decision(task, look)
+    return Decision(task, inspect_command)
 
 
 def _certificates(facts: Facts) -> Command:
@@ -210,8 +210,8 @@ def other_etcd_first(facts: Facts) -> Decision | None:
 
 def examine_other_etcd(etcd: Installation) -> Decision:
     """The advice to look at a further etcd of this host."""
-    look = suggest(OWN, "sudo backstay doctor --data-dir {}", etcd.data_dir or "DIR")
-    return Decision(f"check the etcd instance `{etcd.name}`, which is also on this host", look)
+    inspect_command = suggest(OWN, "sudo backstay doctor --data-dir {}", etcd.data_dir or "DIR")
+    return Decision(f"check the etcd instance `{etcd.name}`, which is also on this host", inspect_command)
 
 
 def _members_on_this_host(facts: Facts) -> list[Installation]:
@@ -246,10 +246,10 @@ def join(facts: Facts, member: MemberState) -> Advice:
             if facts.kind is InstallationKind.OPENSHIFT
             else steps
         )
-        look = suggest(OWN, "sudo backstay ctl member list -w table --endpoints {}", join_url_of(member))
+        inspect_command = suggest(OWN, "sudo backstay ctl member list -w table --endpoints {}", join_url_of(member))
         return Decision(
             f"do not restore a backup, because the other members have all the data. Replace this member instead: {how}",
-            look,
+            inspect_command,
         )
     if not member.url and distribution is None:
         task = (
@@ -290,8 +290,8 @@ def restore_alone(facts: Facts) -> Advice:
             "doctor did not find any backups; copy one to this host and run `sudo backstay recover --from SOURCE`"
         )
         why = "the command below searches for backups again"
-        look = suggest(OWN, "sudo backstay recover --plan{}", _which_etcd(facts), note=why)
-        return Decision(_or_start_empty(task, facts), look)
+        inspect_command = suggest(OWN, "sudo backstay recover --plan{}", _which_etcd(facts), note=why)
+        return Decision(_or_start_empty(task, facts), inspect_command)
     if (distribution is None and facts.is_recoverable) or (distribution is not None and source is None):
         return suggest(OWN, "sudo backstay recover{}{}", _named_backup(facts, source), _which_etcd(facts))
     if source is not None and source.part is Part.LOG and facts.installation is not None:
@@ -434,8 +434,8 @@ def ask_the_others(facts: Facts) -> Decision:
         names,
     )
     following = next((peer for peer in silent if peer.name > facts.installation.name), None)
-    look = doctor_on(following.host, facts) if following else suggest(OWN, "sudo backstay recover --look")
-    return Decision(task, look, unknown)
+    inspect_command = doctor_on(following.host, facts) if following else suggest(OWN, "sudo backstay recover --look")
+    return Decision(task, inspect_command, unknown)
 
 
 def _was_on_this_host(peer: Peer, facts: Facts) -> bool:
@@ -571,8 +571,8 @@ def _best_source(facts: Facts) -> RestoreSource | None:
 
 def _file_before_loss(facts: Facts, earlier: EarlierHistory) -> RestoreSource | None:
     """The backup that proves a loss has the data. A newer file may have been saved from the emptied etcd."""
-    sound = [file for file in facts.own_backups if not file.problem]
-    proof = (file for file in reversed(sound) if file.path == earlier.source or file.revision == earlier.revision)
+    intact = [file for file in facts.own_backups if not file.problem]
+    proof = (file for file in reversed(intact) if file.path == earlier.source or file.revision == earlier.revision)
     return next((RestoreSource(file.path, earlier.revision) for file in proof), None)
 
 

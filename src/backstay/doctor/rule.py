@@ -34,7 +34,7 @@ class Decision(NamedTuple):
     """What a person must do, and a command that shows what they need for it. `unknown` is a fact on which it depends."""
 
     task: str
-    look: Command = NO_COMMAND
+    inspect_command: Command = NO_COMMAND
     unknown: Unknown | None = None
 
 
@@ -82,7 +82,11 @@ def rule(link: Link, cause: str, *proven_by: FindingKind, **details: Unpack[_Det
 
 
 def manual(
-    link: Link, cause: str, *proven_by: FindingKind, look: Callable[[Facts], Command], **details: Unpack[_Details]
+    link: Link,
+    cause: str,
+    *proven_by: FindingKind,
+    inspect_command: Callable[[Facts], Command],
+    **details: Unpack[_Details],
 ) -> Rule:
     """A rule whose advice is the remedy of its finding, which a person carries out."""
-    return Rule(link, cause, proven_by, lambda facts, proof: Decision(proof.remedy, look(facts)), **details)
+    return Rule(link, cause, proven_by, lambda facts, proof: Decision(proof.remedy, inspect_command(facts)), **details)

@@ -115,7 +115,7 @@ def by_hand(facts: Facts, proof: Finding) -> Decision:
     """The remedy of a finding, with a command that shows the files with etcd's settings."""
     etcd = facts.installation
     if etcd is not None and etcd.container and etcd.found_in.suffix == ".json":
-        look = suggest(
+        inspect_command = suggest(
             READ_ONLY, "sudo docker inspect --format {} {}", "{{.Path}} {{.Args}} {{.Mounts}}", etcd.container
         )
         risk = (
@@ -123,7 +123,7 @@ def by_hand(facts: Facts, proof: Finding) -> Decision:
             if "data-dir" in etcd.unmounted
             else ""
         )
-        return Decision(f"{proof.remedy}; with Docker, this requires recreating the container{risk}", look)
+        return Decision(f"{proof.remedy}; with Docker, this requires recreating the container{risk}", inspect_command)
     if etcd is not None and etcd.start_command:
         return Decision(f"{proof.remedy}. This etcd was started manually with `{etcd.start_command}`")
     sources = (etcd.sources or (etcd.found_in,)) if etcd is not None else ()
@@ -153,8 +153,10 @@ def start_etcd(facts: Facts) -> Advice:
             "find out why the RKE2 kubelet has not started etcd", suggest(READ_ONLY, "sudo tail -n 50 {}", log)
         )
     if has_no_service(facts):
-        look = suggest(READ_ONLY, "sudo grep -rlsw etcd /etc --include={} --include={}", "*.service", "*.sh")
-        return Decision("find out how etcd was started previously, or install etcd with a systemd unit", look)
+        inspect_command = suggest(READ_ONLY, "sudo grep -rlsw etcd /etc --include={} --include={}", "*.service", "*.sh")
+        return Decision(
+            "find out how etcd was started previously, or install etcd with a systemd unit", inspect_command
+        )
     if isinstance(facts.units, Unknown):
         return facts.units
     if facts.units.get(name) in (UnitState.CHANGING, UnitState.FAILED, *([] if facts.is_pod else [UnitState.ACTIVE])):

@@ -79,7 +79,7 @@ from backstay.findings.etcd_files import DATABASE_BEHIND_SNAPSHOT, DIRECTORY_PRO
 from backstay.host.logs import BEGINS, Log, message_of
 from backstay.host.silent_mounts import WITH_SERVER
 from backstay.recover.host import intact_data
-from backstay.text.phrases import normalized, says
+from backstay.text.phrases import contains_phrase, normalized
 
 _OF_PEERS = ("rafthttp", "peer", "cluster response")
 _HARMLESS = ("failed to lock file ... file already locked",)
@@ -105,7 +105,7 @@ class Signature:
     """
 
     proves: FindingKind
-    says: tuple[str, ...]
+    contains_phrase: tuple[str, ...]
     remedy: str = ""
     beside: tuple[str, ...] = ()
     applies: Callable[[Facts], object] = _always
@@ -129,7 +129,7 @@ class Signature:
 
     def is_ended_by(self, later_lines: Iterable[str]) -> bool:
         """Whether one of the `later_lines` shows that the problem is over."""
-        return bool(self.ended_by) and any(says(self.ended_by, normalized(line)) for line in later_lines)
+        return bool(self.ended_by) and any(contains_phrase(self.ended_by, normalized(line)) for line in later_lines)
 
     def finding(self, place: str, line: str) -> Finding:
         """The finding that `line` proves."""
@@ -141,13 +141,17 @@ def match(table: Iterable[Signature], line: str, facts: Facts) -> Signature | No
     text = normalized(line)
     if is_harmless(text):
         return None
-    found = (row for row in table if says(row.says, text) and (not row.beside or says(row.beside, text)))
+    found = (
+        row
+        for row in table
+        if contains_phrase(row.phrases, text) and (not row.beside or contains_phrase(row.beside, text))
+    )
     return next((row for row in found if row.applies(facts)), None)
 
 
 def is_harmless(text: str) -> bool:
     """Whether a normalized `text` is a warning of a healthy etcd that only looks like a signature."""
-    return says(_HARMLESS, text)
+    return contains_phrase(_HARMLESS, text)
 
 
 def _is_shared(facts: Facts) -> bool:

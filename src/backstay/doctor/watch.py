@@ -10,7 +10,7 @@ from typing import NamedTuple
 from backstay import errors
 from backstay.doctor.accepted_warnings import acceptable, is_accepted
 from backstay.doctor.facts import Facts, LiveFacts
-from backstay.doctor.vitals.ailments import find_ailments
+from backstay.doctor.vitals.diagnosed_causes import diagnose_causes
 from backstay.doctor.vitals.episodes import Course
 from backstay.doctor.vitals.history import Sample, Sighting, WatchHistory, with_sample
 from backstay.doctor.vitals.member import HOUR
@@ -65,7 +65,7 @@ _OF_DATABASE = _codes(
 )
 
 
-class Outcome(NamedTuple):
+class WatchResult(NamedTuple):
     """The `findings` that deserve an alert. What was reported with a code in `undecided` is not known to be over."""
 
     findings: tuple[Finding, ...]
@@ -75,19 +75,19 @@ class Outcome(NamedTuple):
     """The findings that have not lasted long enough for an alert."""
 
 
-def judge(facts: Facts, history: WatchHistory, hashes: HashHistory) -> Outcome:
+def judge(facts: Facts, history: WatchHistory, hashes: HashHistory) -> WatchResult:
     """The outcome of one look, after the looks in `history`."""
     now, sample = facts.now.timestamp(), facts.sample
     findings = []
     pending = []
     sightings = {}
-    for finding, patience in _troubles(facts, hashes):
+    for finding, max_wait in _current_problems(facts, hashes):
         if is_accepted(finding, facts.accepted_codes):
             continue
         key = f"{finding.code} {finding.subject}"
         first = min(now, history.sightings[key].first) if key in history.sightings else now
         sightings[key] = Sighting(first=first, last=now, free_bytes=_room(finding.code, sample))
-        if now - first >= patience:
+        if now - first >= max_wait:
             findings.append(finding)
         else:
             pending.append(finding)
@@ -101,7 +101,7 @@ def judge(facts: Facts, history: WatchHistory, hashes: HashHistory) -> Outcome:
     if facts.live is None or not facts.live.members:
         undecided.add(HASHES_DIFFER.code)
     undecided -= acceptable(facts.accepted_codes)
-    return Outcome(
+    return WatchResult(
         findings=tuple(sorted(findings, key=lambda finding: -finding.severity)),
         undecided=frozenset(undecided - {finding.code for finding in findings}),
         history=WatchHistory(samples=with_sample(history.samples, sample), sightings=settling | sightings),
@@ -109,7 +109,7 @@ def judge(facts: Facts, history: WatchHistory, hashes: HashHistory) -> Outcome:
     )
 
 
-def _troubles(facts: Facts, hashes: HashHistory) -> Iterator[tuple[Finding, float]]:
+def _current_problems(facts: Facts, hashes: HashHistory) -> Iterator[tuple[Finding, float]]:
     """Each finding, with the seconds for which it must last."""
     for check in (disk.space, quota.quota, quota.alarms, tls.certificates):
         found = (finding for finding in check.examine(facts) if finding.severity is not Severity.NOTE)
@@ -117,9 +117,9 @@ def _troubles(facts: Facts, hashes: HashHistory) -> Iterator[tuple[Finding, floa
     yield from ((finding, ABSENCE_SECONDS) for finding in _absences(facts))
     yield from _refusals(facts)
     yield from ((finding, 0) for finding in _differences(facts, hashes))
-    for ailment in find_ailments(facts.vitals):
-        if ailment.course is not Course.OVER:
-            yield stalls.finding_of(ailment), 0 if ailment.course is Course.REPEATED else STALL_SECONDS
+    for diagnosed in diagnose_causes(facts.vitals):
+        if diagnosed.course is not Course.OVER:
+            yield stalls.finding_of(diagnosed), 0 if diagnosed.course is Course.REPEATED else STALL_SECONDS
 
 
 def _absences(facts: Facts) -> Iterator[Finding]:

@@ -13,10 +13,10 @@ _IN_MEMORY = Path("/tmp")
 
 def scratch_place(environment: Mapping[str, str] = os.environ) -> Path:
     """TMPDIR, or else the system's directory for temporary files. If that is /tmp, returns /var/tmp, which is on a disk."""
-    said = Path(environment.get("TMPDIR") or temporary_directory())
+    configured = Path(environment.get("TMPDIR") or temporary_directory())
     on_disk = machine.scratch_directory()
-    is_better = said == _IN_MEMORY and os.access(on_disk, os.W_OK | os.X_OK)
-    return on_disk if is_better else said
+    is_better = configured == _IN_MEMORY and os.access(on_disk, os.W_OK | os.X_OK)
+    return on_disk if is_better else configured
 
 
 def temporary_directory() -> Path:

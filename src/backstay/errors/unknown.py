@@ -12,7 +12,7 @@ class Unknown:
 
     what: str
     why: str
-    look: Command = NO_COMMAND
+    inspect_command: Command = NO_COMMAND
     is_of_peers: bool = False
     """Whether it is a fact of other hosts."""
 

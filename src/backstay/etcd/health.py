@@ -150,10 +150,10 @@ def choose_snapshot_member(healths: Sequence[EndpointHealth]) -> SnapshotChoice:
             "serve reads",
         )
     best = max(voters, key=_applied)
-    said = best.problem.why or best.problem.what if best.problem is not None else "no response"
+    text = best.problem.why or best.problem.what if best.problem is not None else "no response"
     return SnapshotChoice(
         best,
-        f"no member is serving reads ({said}); {_name(best)} has applied the most entries but may be missing the latest writes",
+        f"no member is serving reads ({text}); {_name(best)} has applied the most entries but may be missing the latest writes",
     )
 
 
@@ -174,7 +174,7 @@ def _name(health: EndpointHealth) -> str:
 def _none_fit(healths: Sequence[EndpointHealth]) -> errors.BackstayError:
     if len(healths) == 1 and healths[0].problem is not None:
         return healths[0].problem
-    said = []
+    text = []
     for health in healths:
         if health.is_corrupt:
             verdict = "etcd has raised a CORRUPT alarm for this member"
@@ -184,5 +184,5 @@ def _none_fit(healths: Sequence[EndpointHealth]) -> errors.BackstayError:
             verdict = health.problem.why or health.problem.what
         else:
             verdict = "no response"
-        said.append(f"{health.endpoint}: {verdict}")
-    return errors.NoHealthyEndpoint("no member can provide a snapshot", why="; ".join(said))
+        text.append(f"{health.endpoint}: {verdict}")
+    return errors.NoHealthyEndpoint("no member can provide a snapshot", why="; ".join(text))

@@ -248,7 +248,7 @@ DEFRAGMENTATION_SKIPPED = FindingKind(
     "on this host",
     Route(alert=None),
 )
-TROUBLE_OPEN = FindingKind(
+PROBLEM_OPEN = FindingKind(
     "trouble-open",
     Severity.WARNING,
     "The last backstay run on a host did not meet a requirement in backstay.toml, such as an object lock, recipient "

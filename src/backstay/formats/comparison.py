@@ -7,7 +7,7 @@ from typing import NamedTuple
 _SERIES_DIGITS = 6
 
 
-class Outcome(Enum):
+class ComparisonResult(Enum):
     """What the host has found. The texts are stored."""
 
     CONTINUES = "continues"
@@ -27,13 +27,13 @@ class Comparison(NamedTuple):
     writer has not remembered the backup.
     """
 
-    outcome: Outcome
+    outcome: ComparisonResult
     other: str = ""
     series: str = ""
     number: int = 0
 
 
-NOT_COMPARED = Comparison(Outcome.NOT_COMPARED)
+NOT_COMPARED = Comparison(ComparisonResult.NOT_COMPARED)
 
 
 def series_of(seed: str) -> str:

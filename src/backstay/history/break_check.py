@@ -26,7 +26,7 @@ from backstay import errors
 from backstay.errors.findings import Finding
 from backstay.findings.backup_contents import BACKUP_NOT_REMEMBERED, BACKUP_UNCOMPARED, HISTORY_BREAK
 from backstay.formats.break_kind import BreakKind
-from backstay.formats.comparison import Comparison, Outcome
+from backstay.formats.comparison import Comparison, ComparisonResult
 from backstay.history.break_holds import hold_before_break
 from backstay.history.breaks import Break, continues_whole, revert_break
 from backstay.history.fingerprint import Fingerprint
@@ -104,7 +104,7 @@ class BreakCheck:
     def _compare_again(self, backup: LastBackup, memory: Memory, stored: Comparison) -> Compared:
         """What a killed run had found. Its backup has the outcome, but not the kind of the break."""
         found = self._compare(Compared(new=backup, memory=memory, comparison=stored), lambda _: False)
-        if stored.outcome is Outcome.REVERTED:
+        if stored.outcome is ComparisonResult.REVERTED:
             return self._after_revert(found, stored.other)
         # If the archive has shown the break, a new lineage has begun. A deletion alone does not start one, but a recovery does.
         is_of_archive = any(
@@ -112,7 +112,7 @@ class BreakCheck:
             for last in memory.remembered[-1:]
         )
         is_unexplained = found.broken is None or (found.broken.kind.is_deletion and is_of_archive)
-        if stored.outcome is Outcome.BREAK and is_unexplained:
+        if stored.outcome is ComparisonResult.BREAK and is_unexplained:
             # Without a new lineage, the host had only its `fallback`.
             kind = BreakKind.CHANGES_LOST if is_of_archive else BreakKind.OTHER_HISTORY
             broken = Break(kind, f"detected by backup {backup.name}")

@@ -8,7 +8,7 @@ from contextlib import suppress
 from backstay.errors.findings import Finding
 from backstay.findings.backup_contents import HISTORY_BREAK
 from backstay.formats.break_kind import BreakKind
-from backstay.formats.comparison import Outcome
+from backstay.formats.comparison import ComparisonResult
 from backstay.history.chain import has_witness
 from backstay.history.fingerprint import Fingerprint
 from backstay.history.last_backups import LastBackups
@@ -48,7 +48,7 @@ def unheld_findings(ledger: Ledger, host: LastBackups, place: str) -> list[Findi
     if is_forgotten:
         previous = memory.later.id
         why = BreakKind.REVERTED.description
-    elif stored.outcome in (Outcome.BREAK, Outcome.REVERTED) and not ledger.holds_first:
+    elif stored.outcome in (ComparisonResult.BREAK, ComparisonResult.REVERTED) and not ledger.holds_first:
         previous = stored.other
         why = f"backup {memory.later.id} detected a history break"
     else:
@@ -58,7 +58,7 @@ def unheld_findings(ledger: Ledger, host: LastBackups, place: str) -> list[Findi
             return []
         if any(previous in hold.backups[:1] for hold in ledger.open_holds()):
             return []
-        is_reverted = is_forgotten or stored.outcome is Outcome.REVERTED
+        is_reverted = is_forgotten or stored.outcome is ComparisonResult.REVERTED
         if is_reverted and any(
             has_witness(ledger.backups(), previous, last.members) for last in memory.remembered[-1:]
         ):
@@ -129,5 +129,5 @@ def _break_by_measures(ledger: Ledger, found: Compared, last: StoredBackup, max_
     if not found.previous and measures.revision is not None and state.revision < measures.revision:
         return find_break(state, Fingerprint(revision=measures.revision), "", max_key_loss)
     # Only a backup that was made without a memory expires without a proof, so that nothing else would keep it.
-    needs_hold = last.comparison is not None and last.comparison.outcome is Outcome.NOT_COMPARED
+    needs_hold = last.comparison is not None and last.comparison.outcome is ComparisonResult.NOT_COMPARED
     return find_fall(state, measures.keys, max_key_loss) if needs_hold else None

@@ -9,12 +9,12 @@ from datetime import datetime
 from itertools import pairwise, takewhile
 from typing import NamedTuple
 
-from backstay.formats.comparison import Outcome
+from backstay.formats.comparison import ComparisonResult
 from backstay.formats.membership import Member
 from backstay.history.key_loss import has_fallen
 from backstay.history.proof import StoredBackup
 
-_COMPARED = (Outcome.CONTINUES, Outcome.BREAK)
+_COMPARED = (ComparisonResult.CONTINUES, ComparisonResult.BREAK)
 
 
 def before_gaps(
@@ -45,7 +45,7 @@ def before_gaps(
         older_series = {_series(backup) for backup in backups if backup.time <= last.time} - {None}
         new = (backup for backup in later if _series(backup) not in older_series)
         # A reverted host has left the comparison to the host of `last`, which has missed its turn since.
-        reverted = {backup.id for backup in later if _outcome(backup) is Outcome.REVERTED}
+        reverted = {backup.id for backup in later if _outcome(backup) is ComparisonResult.REVERTED}
         is_overdue = any(backup.comparison and backup.comparison.other in reverted for backup in later)
         return is_overdue or any(is_successor(backup, last) for backup in new)
 
@@ -79,7 +79,7 @@ def sign_of_loss(
             return SignOfLoss(newer.time, (before.keys, after.keys))
         went_back = before.revision is not None and after.revision is not None and after.revision < before.revision
         is_other_cluster = len({before.cluster_id, after.cluster_id} - {""}) > 1
-        if went_back or is_other_cluster or _outcome(newer) is Outcome.REVERTED:
+        if went_back or is_other_cluster or _outcome(newer) is ComparisonResult.REVERTED:
             return SignOfLoss(newer.time)
     return None
 
@@ -89,7 +89,7 @@ def forgotten_in_a_row(backups: Sequence[StoredBackup]) -> int:
     newest = sorted(filter(_is_made_by_host, backups), key=lambda backup: backup.time)[::-1]
 
     def is_forgotten(backup: StoredBackup) -> bool:
-        is_first = _outcome(backup) is Outcome.NOT_COMPARED and _series(backup) is not None
+        is_first = _outcome(backup) is ComparisonResult.NOT_COMPARED and _series(backup) is not None
         return is_first and backup.signer == newest[0].signer
 
     return len(list(takewhile(is_forgotten, newest)))
@@ -111,16 +111,20 @@ def has_witness(
     if forgotten is None or sum(not member.is_learner for member in members) < 2:
         return False
     later = [backup for backup in backups if backup.lineage == forgotten.lineage and backup.time > forgotten.time]
-    unreliable = {None, _series(forgotten), *(_series(one) for one in later if _outcome(one) is Outcome.REVERTED)}
-    witnesses = [one for one in later if _outcome(one) is Outcome.CONTINUES and _series(one) not in unreliable]
+    unreliable = {
+        None,
+        _series(forgotten),
+        *(_series(one) for one in later if _outcome(one) is ComparisonResult.REVERTED),
+    }
+    witnesses = [one for one in later if _outcome(one) is ComparisonResult.CONTINUES and _series(one) not in unreliable]
     return bool(witnesses) and not is_ahead(witnesses[-1])
 
 
 def _is_made_by_host(backup: StoredBackup) -> bool:
-    return _outcome(backup) not in (None, Outcome.REPLACES)
+    return _outcome(backup) not in (None, ComparisonResult.REPLACES)
 
 
-def _outcome(backup: StoredBackup) -> Outcome | None:
+def _outcome(backup: StoredBackup) -> ComparisonResult | None:
     return backup.comparison.outcome if backup.comparison is not None else None
 
 

@@ -81,7 +81,7 @@ class Suspicion(LossFinding):
 
 def suspicion_finding(subject: str, evidence: str, backup: str, if_intended: str) -> Suspicion:
     """The finding about many keys that are gone since `backup`, which is named as --from takes it."""
-    look = advice(
+    inspect_command = advice(
         "check what is missing with `sudo backstay kube lost --from {}`, or with `sudo backstay keys {}` if you do "
         "not use Kubernetes",
         backup,
@@ -92,7 +92,7 @@ def suspicion_finding(subject: str, evidence: str, backup: str, if_intended: str
         HISTORY_BREAK.severity,
         subject,
         evidence,
-        f"{look}; if the deletion was intentional, {if_intended}",
+        f"{inspect_command}; if the deletion was intentional, {if_intended}",
         backup=backup,
     )
 

@@ -19,7 +19,7 @@ from typing import Any, BinaryIO, NamedTuple
 from backstay import errors
 from backstay.durable import Disk, durable_file, make_directories, translated
 from backstay.durable.state_directory import StateDirectory
-from backstay.formats.comparison import NOT_COMPARED, Comparison, Outcome, series_of
+from backstay.formats.comparison import NOT_COMPARED, Comparison, ComparisonResult, series_of
 from backstay.history.fingerprint_file import decoding_json, encode_fingerprint, read_fingerprint, read_header
 from backstay.runtime import file_status
 from backstay.text.values import MemberId
@@ -137,9 +137,9 @@ class Memory(NamedTuple):
 
     def comparison(self, previous: str, *, is_break: bool, seed: str) -> Comparison:
         """What the next backup says about the `previous` one, which may be empty. `seed` is for a host's first series."""
-        outcome = Outcome.CONTINUES if previous else Outcome.NOT_COMPARED
+        outcome = ComparisonResult.CONTINUES if previous else ComparisonResult.NOT_COMPARED
         if is_break:
-            outcome = Outcome.BREAK if self.forgotten is None else Outcome.REVERTED
+            outcome = ComparisonResult.BREAK if self.forgotten is None else ComparisonResult.REVERTED
         if self.later is not None and self.later.comparison is not None:
             return Comparison(outcome, previous, self.later.comparison.series, self.later.comparison.number + 1)
         if self.remembered:

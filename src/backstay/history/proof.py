@@ -11,7 +11,7 @@ from collections.abc import Collection, Iterable, Sequence
 from datetime import datetime
 from typing import NamedTuple
 
-from backstay.formats.comparison import Comparison, Outcome
+from backstay.formats.comparison import Comparison, ComparisonResult
 
 
 class StoredBackup(NamedTuple):
@@ -42,13 +42,13 @@ def uncompared(backups: Sequence[StoredBackup], releases: Releases, lost: Collec
     dependent: list[tuple[str, str]] = []
     for backup in backups:
         match backup.comparison:
-            case Comparison(Outcome.CONTINUES, other) if backup.id in lost:
+            case Comparison(ComparisonResult.CONTINUES, other) if backup.id in lost:
                 dependent.append((other, backup.id))
-            case Comparison(Outcome.CONTINUES, other):
+            case Comparison(ComparisonResult.CONTINUES, other):
                 settled.add(other)
-            case Comparison(Outcome.BREAK, other) if other in accepted:
+            case Comparison(ComparisonResult.BREAK, other) if other in accepted:
                 settled.add(other)
-            case Comparison(Outcome.REPLACES, other):
+            case Comparison(ComparisonResult.REPLACES, other):
                 dependent.append((backup.id, other))
     while more := {backup for backup, needed in dependent if needed in settled} - settled:
         settled |= more
@@ -64,7 +64,7 @@ def before_breaks(backups: Sequence[StoredBackup], held: Collection[str]) -> set
     positions = {backup.id: position for position, backup in enumerate(backups)} if held else {}
     for last in (positions[name] for name in held if name in positions):
         first, lineage = last, backups[last].lineage
-        while (comparison := backups[first].comparison) and comparison.outcome is Outcome.CONTINUES:
+        while (comparison := backups[first].comparison) and comparison.outcome is ComparisonResult.CONTINUES:
             earlier = positions.get(comparison.other, first)
             if earlier >= first or backups[earlier].lineage != lineage:
                 break
@@ -79,12 +79,14 @@ def _counted_as_compared(backups: Sequence[StoredBackup]) -> Iterable[str]:
     The first backup of a host looks like them, until a second one shows that the host keeps its state.
     """
     comparisons = [(backup.signer, backup.comparison) for backup in backups if backup.comparison]
-    followed = {own.other for _, own in comparisons if own.outcome is not Outcome.REPLACES}
+    followed = {own.other for _, own in comparisons if own.outcome is not ComparisonResult.REPLACES}
     continued = {(signer, own.series) for signer, own in comparisons if own.number > 1}
     last: dict[tuple[str, str], str] = {}
     for name, lineage, signer, _, own in backups:
         if own is None or (
-            own.outcome is Outcome.NOT_COMPARED and (signer, own.series) not in continued and name not in followed
+            own.outcome is ComparisonResult.NOT_COMPARED
+            and (signer, own.series) not in continued
+            and name not in followed
         ):
             if (before := last.get((lineage, signer))) and before not in followed:
                 yield before

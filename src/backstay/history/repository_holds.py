@@ -8,7 +8,7 @@ from backstay import errors
 from backstay.errors.findings import Finding
 from backstay.errors.suggest import OWN, suggest
 from backstay.formats.break_kind import BreakKind
-from backstay.formats.comparison import Outcome
+from backstay.formats.comparison import ComparisonResult
 from backstay.repository.lineage.catalogue import DAMAGE, read_catalogue
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.repository import Repository
@@ -102,7 +102,7 @@ def _end_of_history(repository: Repository, hold: Hold, held: Manifest) -> datet
     for point in read_catalogue(repository).points:
         if point.lineage != held.lineage or point.time > hold.time:
             continue
-        continues = point.comparison is not None and point.comparison.outcome is Outcome.CONTINUES
+        continues = point.comparison is not None and point.comparison.outcome is ComparisonResult.CONTINUES
         # A host without the archive finds that etcd continues its own backup, also after the loss of later changes.
         is_before_loss = continues and hold.break_kind is not BreakKind.CHANGES_LOST
         if point.sequence > held.sequence and not is_before_loss:

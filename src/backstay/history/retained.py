@@ -5,7 +5,7 @@ from contextlib import suppress
 from datetime import datetime
 
 from backstay.errors.suggest import advice
-from backstay.formats.comparison import Outcome
+from backstay.formats.comparison import ComparisonResult
 from backstay.history.proof import Releases, StoredBackup, before_breaks, uncompared
 from backstay.repository.lineage.catalogue import DAMAGE, Catalogue, read_catalogue
 from backstay.repository.lineage.manifest import BACKUP, Manifest
@@ -74,7 +74,7 @@ def _has_archive_of_break(name: str, catalogue: Catalogue) -> bool:
     point = next((manifest for manifest in manifests if manifest.id == name), None)
     if point is None or not has_taken_over(point):
         return False
-    return point.comparison is None or point.comparison.outcome is not Outcome.CONTINUES
+    return point.comparison is None or point.comparison.outcome is not ComparisonResult.CONTINUES
 
 
 def left_behind(repository: Repository, catalogue: Catalogue) -> dict[str, str]:
@@ -89,8 +89,8 @@ def left_behind(repository: Repository, catalogue: Catalogue) -> dict[str, str]:
     found = {}
     for point in reversed(catalogue.points):
         host = _host_of(repository, point)
-        has_begun_anew = any(_takes_over(repository, first, point) for first in first_backups)
-        if point.id in waiting and point.id not in held and (point.cluster in passed or has_begun_anew):
+        has_restarted = any(_takes_over(repository, first, point) for first in first_backups)
+        if point.id in waiting and point.id not in held and (point.cluster in passed or has_restarted):
             why = f"{host}, which took this backup, has either lost its state directory or not taken another backup since then"
             if point.comparison is None:
                 why = "it was imported or taken by an earlier version of backstay"
@@ -101,7 +101,7 @@ def left_behind(repository: Repository, catalogue: Catalogue) -> dict[str, str]:
         comparison = point.comparison
         if point.id not in waiting or comparison is None:
             passed.add(point.cluster)
-        elif comparison.outcome is Outcome.NOT_COMPARED:
+        elif comparison.outcome is ComparisonResult.NOT_COMPARED:
             first_backups.append(point)
     return dict(reversed(found.items()))
 

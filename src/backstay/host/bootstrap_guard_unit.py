@@ -118,9 +118,11 @@ def _unit_file(files: HostFiles, unit: str) -> str:
 
 
 def _drop_ins(service: systemd_unit.UnitService, wanted: Mapping[str, str]) -> Iterator[str]:
-    told = etcd_flags.of_words(service.arguments_of("etcd") or ())
-    discovering = [name for name in etcd_flags.of_variables(service.variables) | told if name.startswith(DISCOVERY)]
-    if not discovering and wanted.keys().isdisjoint(told):
+    configured = etcd_flags.of_words(service.arguments_of("etcd") or ())
+    discovering = [
+        name for name in etcd_flags.of_variables(service.variables) | configured if name.startswith(DISCOVERY)
+    ]
+    if not discovering and wanted.keys().isdisjoint(configured):
         settings = " ".join(f"{_variable(name)}={value}" for name, value in wanted.items())
         yield f"{_WHY}[Service]\nEnvironment={_escaped(settings)}\n"
     command = _escaped(_with_flags(service.command, wanted))

@@ -135,7 +135,7 @@ def _connect(path: Path, seconds: float) -> Connection:
             probe.settimeout(seconds)
             probe.connect(short)
         options = replace(ConnectionOptions.of([f"unix://{short}"]), dial_timeout_seconds=seconds)
-        return Connection(dial(options.endpoints[0], options, SystemClock(), patient=False), options)
+        return Connection(dial(options.endpoints[0], options, SystemClock(), waits=False), options)
     finally:
         os.close(descriptor)
 

@@ -34,8 +34,10 @@ def is_container_running(host: Host, name: str) -> Maybe[bool]:
         words = ("inspect", "--type", "container", "--format", "{{.State.Running}}", name)
         return run_docker(host, *words, timeout=ANSWER_SECONDS).strip() != "false"
     except errors.HostRefused as problem:
-        look = suggest(READ_ONLY, "sudo docker ps --all")
-        return Unknown(what=f"the state of container {name}", why=f"{problem.what}: {problem.why}", look=look)
+        inspect_command = suggest(READ_ONLY, "sudo docker ps --all")
+        return Unknown(
+            what=f"the state of container {name}", why=f"{problem.what}: {problem.why}", inspect_command=inspect_command
+        )
 
 
 def _run(host: Host, name: str, words: tuple[str, ...], timeout: float | None) -> str:

@@ -116,8 +116,8 @@ class Log:
     @property
     def last_words(self) -> str:
         """How a program that is down has ended: its own error, else its supervisor's report or a signal; "" if unknown."""
-        for is_telling in (_FATAL_OF_KUBERNETES.search, is_error, _EXIT.search):
-            if line := next(filter(is_telling, reversed(self.lines)), ""):
+        for is_relevant in (_FATAL_OF_KUBERNETES.search, is_error, _EXIT.search):
+            if line := next(filter(is_relevant, reversed(self.lines)), ""):
                 return message_of(_KLOG_FIELDS.sub(_plain_error, _KLOG_HEADER.sub("", line)))
         return _BY_SIGNAL if any(map(_ORDERLY_END.search, self.lines)) else ""
 

@@ -17,7 +17,7 @@ from backstay.errors.unknown import Maybe, Unknown
 PROGRAM_SECONDS = 8.0
 """For a probe that calls a program, such as systemctl."""
 
-_LOOK_SECONDS = 0.5
+_POLL_SECONDS = 0.5
 _BUSY_SECONDS = 0.002
 """A probe that uses this much processor time between two looks is working, and not waiting."""
 
@@ -25,8 +25,8 @@ _BUSY_SECONDS = 0.002
 class Probe[T]:
     """A function that runs in the background."""
 
-    def __init__(self, what: str, work: Callable[[], T], deadline: float, look: Command) -> None:
-        self._what, self._deadline, self._look = what, deadline, look
+    def __init__(self, what: str, work: Callable[[], T], deadline: float, inspect_command: Command) -> None:
+        self._what, self._deadline, self._check = what, deadline, inspect_command
         self._result: Future[T] = Future()
         self._thread = threading.Thread(target=contextvars.copy_context().run, args=(self._run, work), daemon=True)
         self._thread.start()
@@ -36,16 +36,16 @@ class Probe[T]:
         try:
             return self.result_or_error()
         except (BackstayError, OSError) as problem:
-            return Unknown(self._what, str(problem), self._look)
+            return Unknown(self._what, str(problem), self._check)
 
     def result_or_error(self) -> Maybe[T]:
         """The result; unknown if the probe hangs. Raises the error of the probe."""
         while not self._result.done():
             before = self._processor_seconds()
-            self._thread.join(_LOOK_SECONDS)
+            self._thread.join(_POLL_SECONDS)
             is_busy = self._processor_seconds() - before > _BUSY_SECONDS
             if time.monotonic() > self._deadline and not is_busy and not self._result.done():
-                return Unknown(self._what, "no response before the deadline", self._look)
+                return Unknown(self._what, "no response before the deadline", self._check)
         return self._result.result()
 
     def _run(self, work: Callable[[], T]) -> None:

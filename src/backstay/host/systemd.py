@@ -54,7 +54,7 @@ class Systemd:
         return Unknown(
             what=f"the state of {unit}",
             why=done.stderr.strip() or "systemctl did not report a known state",
-            look=suggest(READ_ONLY, "systemctl status {}", unit),
+            inspect_command=suggest(READ_ONLY, "systemctl status {}", unit),
         )
 
     def restarts(self, unit: str) -> int:

@@ -102,8 +102,8 @@ def proxy_headers(proxy: SplitResult) -> Mapping[str, str]:
     """Return the header that authenticates with the user name and password in a proxy's URL."""
     if proxy.username is None:
         return {}
-    said = f"{unquote(proxy.username)}:{unquote(proxy.password or '')}"
-    return {"Proxy-Authorization": f"Basic {b64encode(said.encode()).decode()}"}
+    credentials = f"{unquote(proxy.username)}:{unquote(proxy.password or '')}"
+    return {"Proxy-Authorization": f"Basic {b64encode(credentials.encode()).decode()}"}
 
 
 def _is_link_local(host: str) -> bool:

@@ -47,8 +47,8 @@ def holds_copy(annotation: str, value: object, values: SecretValues) -> bool:
     """Whether an annotation of a Secret contains a copy of it, judged by its name or its content."""
     if any(marker in annotation for marker in _COPIES):
         return True
-    said = value if isinstance(value, str) else ""
-    return _FIELDS_OF_VALUES.search(said) is not None or values.occur_in(said)
+    text = value if isinstance(value, str) else ""
+    return _FIELDS_OF_VALUES.search(text) is not None or values.occur_in(text)
 
 
 def redact(obj: KubernetesObject) -> KubernetesObject:

@@ -314,7 +314,7 @@ def _has_objects_in(objects: Objects, resources: Sequence[str], namespace: str) 
     )
 
 
-def say_none_found(
+def report_none_found(
     question: Question, resources: Sequence[Resource], objects: Objects, reporting: Reporter, *, is_chosen: bool
 ) -> None:
     """Report that nothing was found, and where such objects exist. `is_chosen` is true if the user gave labels or fields."""

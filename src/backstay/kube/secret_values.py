@@ -18,7 +18,7 @@ _FIELDS = ("data", "stringData")
 _DEEPEST = 4
 LARGEST = 4 << 20
 """How many characters are searched in all. A text that unpacks to more characters counts as a copy of the Secret."""
-_TELLING = 4
+_MIN_SECRET_LENGTH = 4
 """A value with fewer characters is found only as a whole word: every date contains a `1`."""
 
 _CODED = re.compile(r"\\+(?:u([0-9a-fA-F]{4})|x([0-9a-fA-F]{2})|U([0-9a-fA-F]{8}))")
@@ -38,8 +38,8 @@ class SecretValues:
     def __init__(self, *states: JsonObject | None) -> None:
         values = {value for state in states for value in _values(state) if value}
         needles = {_letters(_text(value)) for value in values} | {_coded(value) for value in values}
-        self._long = tuple(needle for needle in needles if len(needle) >= _TELLING)
-        short = "|".join(re.escape(needle) for needle in sorted(needles) if 0 < len(needle) < _TELLING)
+        self._long = tuple(needle for needle in needles if len(needle) >= _MIN_SECRET_LENGTH)
+        short = "|".join(re.escape(needle) for needle in sorted(needles) if 0 < len(needle) < _MIN_SECRET_LENGTH)
         self._short = re.compile(rf"(?<![A-Za-z0-9])(?:{short})(?![A-Za-z0-9])") if short else None
 
     def occur_in(self, text: str) -> bool:

@@ -18,7 +18,7 @@ from urllib.parse import urlencode
 
 from backstay import errors
 from backstay.backups.archive.status_files import read_reports
-from backstay.backups.deletions.look import read_log
+from backstay.backups.deletions.scanner import read_log
 from backstay.errors import ExitStatus
 from backstay.errors.suggest import OWN, suggest
 from backstay.lab.cluster import control_plane

@@ -10,7 +10,7 @@ from backstay.errors import BackstayError
 from backstay.lab.cluster.scene import Scene
 from backstay.lab.definition import Lab, Unsolvable
 
-PATIENCE_SECONDS = 20.0
+WAIT_SECONDS = 20.0
 
 
 class FactState(Enum):
@@ -49,9 +49,9 @@ class Judgement:
         return not self.unsolvable and self.held == len(self.rows)
 
 
-def judge(lab: Lab, scene: Scene, *, answered: bool, patience_seconds: float = PATIENCE_SECONDS) -> Judgement:
+def judge(lab: Lab, scene: Scene, *, answered: bool, wait_seconds: float = WAIT_SECONDS) -> Judgement:
     """Judge the lab, after it has settled."""
-    restless = "" if scene.wait_settled(patience_seconds) else _why_not_settled(scene, patience_seconds)
+    restless = "" if scene.wait_settled(wait_seconds) else _why_not_settled(scene, wait_seconds)
     rows = [Row("the opening question", FactState.YES if answered else FactState.NO, _unanswered(lab, answered))]
     has_stopped, unsolvable, safe = False, "", []
     for fact in lab.facts:

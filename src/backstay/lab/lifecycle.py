@@ -21,7 +21,7 @@ from backstay.lab.cluster.supervisor import read_supervisor
 from backstay.lab.current import Current
 from backstay.lab.definition import NAMES, Lab, load
 from backstay.lab.isolation import linux_namespaces
-from backstay.lab.judge import PATIENCE_SECONDS, Judgement, judge
+from backstay.lab.judge import WAIT_SECONDS, Judgement, judge
 from backstay.lab.shell import write_shell
 from backstay.lab.state.attempt import Attempt, now, read_attempt, read_beat
 from backstay.lab.state.directories import LabDirectory, LabsDirectory, remove
@@ -205,10 +205,10 @@ class Practice:
         stop_supervisor(current.place)
         return current
 
-    def check(self, current: Current, *, patience_seconds: float = PATIENCE_SECONDS) -> Judgement:
+    def check(self, current: Current, *, wait_seconds: float = WAIT_SECONDS) -> Judgement:
         """Judge the lab, and record the progress."""
         attempt = current.attempt
-        judgement = judge(current.lab, current.scene(), answered=attempt.answered, patience_seconds=patience_seconds)
+        judgement = judge(current.lab, current.scene(), answered=attempt.answered, wait_seconds=wait_seconds)
         attempt.checks += 1
         attempt.checks_since += 1
         if judgement.held > attempt.held:

@@ -29,7 +29,7 @@ from backstay.telemetry import Progress
 
 COMMANDS_SECONDS = 180.0
 SOLVED_SECONDS = 40.0
-LOOK_SECONDS = 0.3
+POLL_SECONDS = 0.3
 _POLL_SECONDS = 0.03
 _SLEEP = """\
 . "$BACKSTAY_LAB/bashrc"
@@ -88,9 +88,9 @@ class Bench:
         for host in settings.hosts:
             Scene(self.current.place, settings, host=host).wait_settled(SOLVED_SECONDS)
 
-    def check(self, *, patience_seconds: float = 20.0) -> Judgement:
+    def check(self, *, wait_seconds: float = 20.0) -> Judgement:
         """The judge's present result."""
-        return self.practice.check(self.current, patience_seconds=patience_seconds)
+        return self.practice.check(self.current, wait_seconds=wait_seconds)
 
     def answer(self) -> None:
         """Mark the opening question as answered."""
@@ -103,7 +103,7 @@ def bench(
     engine: EtcdProgram | None,
     watching: Progress,
     *,
-    look_seconds: float = LOOK_SECONDS,
+    look_seconds: float = POLL_SECONDS,
     within: Path | None = None,
 ) -> Iterator[Bench]:
     """A lab in a temporary directory, removed at the end of the block. Its kubelet reads the manifests more often than usual."""

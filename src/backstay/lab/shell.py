@@ -18,7 +18,7 @@ from backstay.lab.state.directories import LabDirectory, write_whole
 from backstay.runtime.machine import SANDBOX_VARIABLE
 
 FOREIGN = ("KUBE", "ETCD", "BACKSTAY_", "AWS_", "AZURE_", "GOOGLE_", "GCLOUD_", "CLOUDSDK_", "VAULT_", "HELM_", "TALOS")
-GATED = ("etcd", "etcdctl", "etcdutl", "backstay")
+WRAPPED_PROGRAMS = ("etcd", "etcdctl", "etcdutl", "backstay")
 STAND_INS = ("kubectl", "kubeadm", "crictl", "systemctl")
 _PKI = "etc/kubernetes/pki"
 
@@ -47,8 +47,8 @@ def write_shell(lab: Lab, lab_dir: LabDirectory, settings: LabSettings) -> None:
     programs.mkdir(exist_ok=True)
     python = " ".join(f"{name}={shlex.quote(text)}" for name, text in settings.python.items())
     interpreter = shlex.quote(settings.interpreter)
-    for name in GATED:
-        write_script(programs / name, f'{python} exec {interpreter} -S -P -m backstay.lab.tools.gate {name} "$@"')
+    for name in WRAPPED_PROGRAMS:
+        write_script(programs / name, f'{python} exec {interpreter} -S -P -m backstay.lab.tools.launcher {name} "$@"')
     for name in STAND_INS:
         write_script(programs / name, f'{python} exec {interpreter} -P -m backstay.lab.tools.{name} "$@"')
     write_script(programs / "lab", f'{python} exec {interpreter} -P -m backstay lab "$@"')

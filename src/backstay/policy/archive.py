@@ -23,13 +23,13 @@ def may_restart(extra_backups: Iterable[datetime], now: datetime) -> bool:
     return not times or abs(now - times[-1]) >= _PAUSES[len(times)]
 
 
-def is_abandoned(archived: int, looks: Sequence[tuple[int, int]]) -> bool:
+def is_abandoned(archived: int, samples: Sequence[tuple[int, int]]) -> bool:
     """Whether another host has stopped its archive, whose last batch is of the second `archived`.
 
     `looks` has the seconds and revisions that this host has seen, the present ones last. The age of the batch alone says nothing,
     because an etcd without changes gets no batch. A wrong answer costs a snapshot, and no data.
     """
-    now, newest = looks[-1]
-    lacks_change = any(second > archived and revision != newest for second, revision in looks)
-    changes = (second for (_, before), (second, after) in pairwise(looks) if before != after)
+    now, newest = samples[-1]
+    lacks_change = any(second > archived and revision != newest for second, revision in samples)
+    changes = (second for (_, before), (second, after) in pairwise(samples) if before != after)
     return lacks_change and any(archived + _SAME_RUN_SECONDS < second <= now - _OVERDUE_SECONDS for second in changes)

@@ -15,10 +15,10 @@ distributions/ prepares the restore of k3s, RKE2, k0s, OpenShift and Talos
 """
 
 from backstay.recover.bootstrap.confirmation import refuse_unasked, wants_name
-from backstay.recover.bootstrap.facts import RecoverFacts, RecoverOptions, gather_facts, look_again
+from backstay.recover.bootstrap.facts import RecoverFacts, RecoverOptions, gather_facts, refresh_facts
 from backstay.recover.bootstrap.plan import PlannedStep, RecoverPlan, make_plan
 from backstay.recover.bootstrap.report import RecoverReport, RollbackReport
-from backstay.recover.bootstrap.survivors import look
+from backstay.recover.bootstrap.survivors import inspect_member
 from backstay.recover.bootstrap.survivors import parse as parse_survivor
 from backstay.recover.host.facts import HostFacts, gather_host
 from backstay.recover.join import (
@@ -55,14 +55,14 @@ __all__ = [
     "gather_facts",
     "gather_host",
     "gather_join",
+    "inspect_member",
     "leave",
-    "look",
-    "look_again",
     "make_plan",
     "parse_survivor",
     "plan_join",
     "plan_leave",
     "plan_stand_by",
+    "refresh_facts",
     "refuse_healthy_member",
     "refuse_unasked",
     "wants_name",

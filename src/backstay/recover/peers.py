@@ -36,7 +36,7 @@ from backstay.verdict.state import DataHash, EntryId, MemberState, RaftLog, Stat
 ASK_SECONDS = 3.0
 HASH_SECONDS = 10.0
 _CLIENT_PORT = 2379
-_LAST_LOOK_SECONDS = 1.0
+_FINAL_CHECK_SECONDS = 1.0
 
 
 def ask_members(members: Sequence[Member], etcd: Installation, clock: Clock) -> tuple[MemberState, ...]:
@@ -63,7 +63,7 @@ def ask_member(member: Member, etcd: Installation, clock: Clock) -> MemberState:
         return answer
     # The time for which the member has left the question unanswered counts too.
     rest = LASTING_SECONDS - (clock.monotonic() - began)
-    keeps_listening = lasts(lambda: any(map(accepts, listening)), clock, seconds=max(rest, _LAST_LOOK_SECONDS))
+    keeps_listening = lasts(lambda: any(map(accepts, listening)), clock, seconds=max(rest, _FINAL_CHECK_SECONDS))
     return replace(silent, status=Status.RUNS) if keeps_listening else silent
 
 

@@ -10,7 +10,7 @@ from typing import Any
 from backstay.recover import standby
 from backstay.recover.bootstrap import report as bootstrap_report
 from backstay.recover.bootstrap import steps
-from backstay.recover.bootstrap.survivors import look
+from backstay.recover.bootstrap.survivors import inspect_member
 from backstay.recover.host import control_plane
 from backstay.recover.host.new_host_steps import remove_staging
 from backstay.recover.join import report as join_report
@@ -38,9 +38,9 @@ def _leave(work: Work[StandByPlan]) -> Result:
     return {}
 
 
-def _look(work: Work[StandByPlan]) -> Result:
+def _check(work: Work[StandByPlan]) -> Result:
     plan = work.plan
-    survivor = look(work.plan, stands_by=True, progress=work.progress)
+    survivor = inspect_member(work.plan, stands_by=True, progress=work.progress)
     if plan.founder == plan.cluster_name:
         return {
             "survivor": str(line_with_answer(survivor, voter_of(work.host, plan.cluster_name, plan.data_directory)))
@@ -63,7 +63,7 @@ PROCEDURES: Mapping[Task, Procedure] = {
     Task.BOOTSTRAP: Procedure(acts=steps.ACTS, report=bootstrap_report.report, undo=steps.undo, tidy=remove_staging),
     Task.JOIN: Procedure(acts=join_steps.ACTS, report=join_report.report, undo=join_steps.undo, tidy=remove_staging),
     Task.STAND_BY: Procedure(
-        acts={"remove": _leave, "stop": control_plane.stop_and_hold, "look": _look},
+        acts={"remove": _leave, "stop": control_plane.stop_and_hold, "look": _check},
         report=_report_standby,
         undo=leave_standby,
     ),

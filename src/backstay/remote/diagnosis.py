@@ -18,8 +18,8 @@ from backstay.doctor.diagnosis import (
     background_for,
     beside_sheet,
     diagnose_with,
+    healthy_subjects,
     main_warning,
-    sound_subjects,
 )
 from backstay.doctor.evidence import Background, Traces, traces_of
 from backstay.doctor.facts import Facts, Refusal
@@ -32,7 +32,7 @@ from backstay.doctor.subjects import network, quorum, saved_files, stalls
 from backstay.doctor.subjects.installation import pki_not_restored, recovery_open
 from backstay.doctor.subjects.members import two_clusters
 from backstay.doctor.subjects.quorum import diverged
-from backstay.doctor.vitals.ailments import Ailment, Cause, find_ailments
+from backstay.doctor.vitals.diagnosed_causes import Cause, DiagnosedCause, diagnose_causes
 from backstay.doctor.vitals.episodes import Course
 from backstay.doctor.vitals.member import Vitals
 from backstay.doctor.vitals.symptoms import Sign
@@ -218,7 +218,7 @@ def examine_host(session: Session, name: str, asked: Examination) -> HostDiagnos
         accepted=diagnosis.accepted,
         accepted_codes=facts.accepted_codes,
         vitals=facts.vitals,
-        fine=sound_subjects(own_checks, facts),
+        fine=healthy_subjects(own_checks, facts),
         traces=traces_of(facts),
         is_unfinished=diagnosis.is_unfinished,
         fault=diagnosis.fault,
@@ -267,7 +267,7 @@ def diagnose_cluster(
     selection = fragment("{}{}", hosts.option, options("--data-dir", [data_dir] if data_dir else []))
     rows = _with_links(examine_all(hosts, checks, login, data_dir, skipped, upgrade_to), hosts, data_dir)
     diagnosis = conclude(rows, selection, unfinished_work(last_progress(hosts).values()))
-    diagnosis = with_stalls(diagnosis, _look_by_ssh, skipped)
+    diagnosis = with_stalls(diagnosis, _inspect_by_ssh_command, skipped)
     if diagnosis.severity is not Severity.ERROR and (skew := hosts.clock_problem()) is not None:
         return ClusterDiagnosis(
             cause=skew.kind.code,
@@ -324,7 +324,9 @@ def conclude(rows: Sequence[HostDiagnosis], hosts_option: Command, unfinished: U
 
 
 def with_stalls(
-    diagnosis: ClusterDiagnosis, look: Callable[[HostDiagnosis, Ailment], str], skipped: Sequence[str] = ()
+    diagnosis: ClusterDiagnosis,
+    command_for: Callable[[HostDiagnosis, DiagnosedCause], str],
+    skipped: Sequence[str] = (),
 ) -> ClusterDiagnosis:
     """Add why the cluster is slow or unstable, to the row of the ill member. `look` gives the command that shows more. Pure."""
     views = sorted(
@@ -333,20 +335,20 @@ def with_stalls(
     members = list({member.id: member for member, _ in views}.values())  # a member's own host knows most about it
     homes = {member.id: host for member, host in views if member.is_local}
     rows = {row.host: row for row in diagnosis.hosts}
-    for ailment in sorted(find_ailments(members), key=lambda one: -stalls.LINKS[one.cause]):  # the deepest first
-        are_all_up = ailment.course is Course.OBSERVED and len(members) >= len(rows)
-        explained = _explained_by(ailment, diagnosis, are_all_up=are_all_up)
-        finding, home = stalls.finding_of(ailment), homes.get(ailment.member.id) if ailment.member else None
+    for diagnosed in sorted(diagnose_causes(members), key=lambda one: -stalls.LINKS[one.cause]):  # the deepest first
+        are_all_up = diagnosed.course is Course.OBSERVED and len(members) >= len(rows)
+        explained = _explained_by(diagnosed, diagnosis, are_all_up=are_all_up)
+        finding, home = stalls.finding_of(diagnosed), homes.get(diagnosed.member.id) if diagnosed.member else None
         row = rows[home or views[-1][1]]
         if diagnosis.severity is not Severity.ERROR and is_accepted(finding, (*skipped, *row.accepted_codes)):
             rows[row.host] = replace(row, accepted=(*row.accepted, finding))
             continue
         row = replace(row, findings=(*row.findings, finding), severity=max(row.severity, finding.severity))
-        if ailment.course is not Course.OVER:
-            delay = Fault(link=stalls.LINKS[ailment.cause], role=Role.DELAY)
+        if diagnosed.course is not Course.OVER:
+            delay = Fault(link=stalls.LINKS[diagnosed.cause], role=Role.DELAY)
             named: dict[str, Any] = {
-                "cause": ailment.cause.value,
-                "sentence": f"{stalls.summary_of(ailment)} ({finding.evidence})",
+                "cause": diagnosed.cause.value,
+                "sentence": f"{stalls.summary_of(diagnosed)} ({finding.evidence})",
                 "decision": finding.remedy,
                 "fault": delay,
             }
@@ -356,7 +358,7 @@ def with_stalls(
             if home is not None and _is_cause(delay, row, explained):
                 row = replace(row, next_command="", **named)
             if _is_cause(delay, diagnosis, explained):
-                command = look(row, ailment) if home is not None or ailment.member is None else ""
+                command = command_for(row, diagnosed) if home is not None or diagnosed.member is None else ""
                 diagnosis = replace(diagnosis, next_command=command, **named)
         elif diagnosis.cause == NONE and diagnosis.severity is Severity.NOTE:
             diagnosis = replace(diagnosis, sentence=all_clear([finding]))
@@ -376,12 +378,12 @@ def _is_cause(delay: Fault, answer: HostDiagnosis | ClusterDiagnosis, timeouts: 
     return find_cause([fault, delay]) is delay and fault.role is not Role.DELAY
 
 
-def _explained_by(ailment: Ailment, diagnosis: ClusterDiagnosis, *, are_all_up: bool) -> set[str]:
+def _explained_by(diagnosed: DiagnosedCause, diagnosis: ClusterDiagnosis, *, are_all_up: bool) -> set[str]:
     """The causes that a single host has found, but that were only missed deadlines if `ailment` is seen while `are_all_up`."""
     explained = {NONE}
-    if are_all_up and (ailment.cause is Cause.PROCESS or ailment.sign is Sign.OPEN_FILES):
+    if are_all_up and (diagnosed.cause is Cause.PROCESS or diagnosed.sign is Sign.OPEN_FILES):
         explained.update(_OF_THE_NETWORK)  # a member that stands still now and then has looked unreachable
-    if are_all_up and ailment.member is not None and diagnosis.severity is not Severity.ERROR:
+    if are_all_up and diagnosed.member is not None and diagnosis.severity is not Severity.ERROR:
         explained.add(stalls.unstable.cause)
     return explained
 
@@ -401,9 +403,9 @@ def _behind_lossy_link(rows: Sequence[HostDiagnosis]) -> HostDiagnosis | None:
     return max(causes, key=lambda row: sum(one.code == PACKET_LOSS.code for one in row.findings), default=None)
 
 
-def _look_by_ssh(row: HostDiagnosis, ailment: Ailment) -> str:
-    looks = (stalls.look_at(member, ailment.cause) for member in row.vitals if member.is_local)
-    return next((on_host(row.host, look) for look in looks if look), "")
+def _inspect_by_ssh_command(row: HostDiagnosis, diagnosed: DiagnosedCause) -> str:
+    commands = (stalls.inspect_command(member, diagnosed.cause) for member in row.vitals if member.is_local)
+    return next((on_host(row.host, command_for) for command_for in commands if command_for), "")
 
 
 def _by_rows(
@@ -422,10 +424,10 @@ def _by_rows(
     if first.cause == NONE and isinstance(verdict, verdicts.Healthy):
         warning = main_warning(finding for row in rows for finding in row.findings)
         first = next((row for row in rows if warning in row.findings), first)
-        look = first.next_command_by_ssh if first.severity > Severity.NOTE else ""
+        command_for = first.next_command_by_ssh if first.severity > Severity.NOTE else ""
         if warning is not None and warning.code == TIMER_MISSING.code:
-            look = suggest(OWN, "backstay deploy systemd {} --start", hosts_option)
-        return answer(cause=NONE, sentence=first.sentence, next_command=look)
+            command_for = suggest(OWN, "backstay deploy systemd {} --start", hosts_option)
+        return answer(cause=NONE, sentence=first.sentence, next_command=command_for)
     if first.cause == NONE:  # no host can see it alone
         answer = partial(answer, severity=Severity.ERROR)
         if needs_data:
@@ -460,12 +462,12 @@ def _by_rows(
             f"{OPEN_THE_PORTS}. If they are already open, check the etcd log on {first.host} for the cause of the "
             "connection failure"
         )
-        look = (
+        command_for = (
             first.next_command_by_ssh
             if "--statefulset" in hosts_option.option_names
             else _show_firewall(concerned, state)
         )
-        return answer(sentence=_sentence(verdict), decision=task, next_command=look)
+        return answer(sentence=_sentence(verdict), decision=task, next_command=command_for)
     absent = sorted(set(first.members) - {row.member for row in rows})
     if first.cause == quorum.unreachable.cause and absent and "--hosts" in hosts_option.option_names:
         decision = (

@@ -15,7 +15,7 @@ from typing import Any
 from backstay.repository.lineage.public_facts import PublicFacts
 lazy from backstay.formats.assessment import NOT_ASSESSED, Answer, Assessment
 lazy from backstay.formats.break_kind import BreakKind, decode_hold_reason
-lazy from backstay.formats.comparison import Comparison, Outcome
+lazy from backstay.formats.comparison import Comparison, ComparisonResult
 
 type Values = Mapping[str, Any]
 """The fields of a JSON object."""
@@ -49,7 +49,13 @@ SALT = slice(24, 56)
 _ASSESSMENT = struct.Struct(">6sB")
 _COMPARISON = struct.Struct(">10s3s3sB8sI")
 _ANSWERS = (Answer.UNKNOWN, Answer.YES, Answer.NO, Answer.ELSEWHERE)
-_OUTCOMES = (Outcome.CONTINUES, Outcome.BREAK, Outcome.REVERTED, Outcome.NOT_COMPARED, Outcome.REPLACES)
+_OUTCOMES = (
+    ComparisonResult.CONTINUES,
+    ComparisonResult.BREAK,
+    ComparisonResult.REVERTED,
+    ComparisonResult.NOT_COMPARED,
+    ComparisonResult.REPLACES,
+)
 
 
 def decode_salt(salt: bytes) -> PublicFacts:

@@ -198,7 +198,7 @@ class Repository:
 
     def require_trust(self, number: int, where: str) -> None:
         """Raise `RepositoryRolledBack` if the trust document `number`, which was valid when `where` was written, is missing."""
-        self.look_for_trust(number)
+        self.check_for_trust_document(number)
         if number > self.trust.number:
             raise errors.RepositoryRolledBack(
                 f"`{object_names.trust(number)}` is missing",
@@ -209,7 +209,7 @@ class Repository:
                 "the replica instead",
             )
 
-    def look_for_trust(self, number: int) -> None:
+    def check_for_trust_document(self, number: int) -> None:
         """Read the trust documents again if the document `number` is newer than all documents that were read so far."""
         if number > max(self.trust.number, self._sought):
             self._sought = number

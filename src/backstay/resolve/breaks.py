@@ -17,7 +17,7 @@ from backstay.runtime.clock import SystemClock
 from backstay.telemetry import Reporter
 from backstay.text.escapes import escaped
 lazy from backstay.backups.deletions.lacks import deletion_notices, doubt_about_extra_backup
-lazy from backstay.backups.deletions.look import read_log
+lazy from backstay.backups.deletions.scanner import read_log
 lazy from backstay.findings.repositories import NAME_SHARED
 lazy from backstay.formats.deletion import MassDeletion
 lazy from backstay.history.events import joined

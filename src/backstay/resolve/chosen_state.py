@@ -82,7 +82,7 @@ def choose_state(
             "backup can be verified independently"
         )
     else:
-        catalogue.require_sound()
+        catalogue.require_intact()
     points = tuple(catalogue.of_cluster(cluster))
     is_default = at in ("", LATEST)
     if is_default:

@@ -32,7 +32,7 @@ lazy from backstay.host.discovery.listen_addresses import addresses_with_server
 lazy from backstay.host.discovery.urls import host_of
 lazy from backstay.host.manual import trusted_etcds
 lazy from backstay.recover.bootstrap.old_cluster import members_on_disk
-lazy from backstay.telemetry.details import tell_detail
+lazy from backstay.telemetry.details import log_detail
 
 # A dataclass resolves the lazy imports in its annotations, but not those behind an alias.
 type _Installation = Installation | None
@@ -61,7 +61,7 @@ class Reached:
             if self.is_doubtful or reason == _UNVERIFIED:
                 reporter.note(reason)
             else:
-                tell_detail(reason)
+                log_detail(reason)
 
     @property
     def lasting_urls(self) -> list[str]:

@@ -139,17 +139,17 @@ def _refuse_empty(found: Mapping[str, _Found]) -> None:
         raise errors.Usage(f"{given.origin} is empty", where=given.origin, next_step=step)
 
 
-def _without_effect(said: dict[str, _Found]) -> list[str]:
+def _without_effect(given: dict[str, _Found]) -> list[str]:
     """If endpoints and a domain are both given, drop one of them and return a remark.
 
     A flag takes precedence over a variable, and `BACKSTAY_*` over `ETCDCTL_*`. If both are flags, or variables
     with the same prefix, the endpoints are dropped.
     """
-    endpoints, domain = said.get("endpoints"), said.get("discovery_srv")
+    endpoints, domain = given.get("endpoints"), given.get("discovery_srv")
     if endpoints is None or domain is None:
         return []
     counts, ignored = (endpoints, domain) if endpoints.rank < domain.rank else (domain, endpoints)
-    del said["discovery_srv" if ignored is domain else "endpoints"]
+    del given["discovery_srv" if ignored is domain else "endpoints"]
     return [f"{ignored.origin} is ignored because {counts.origin} is set"]
 
 

@@ -26,12 +26,12 @@ lazy from backstay.repository.repository import Repository
 lazy from backstay.resolve.newer_plain_backups import NewerFile, newer_file
 lazy from backstay.runtime.workers import ThreadedWorkers
 lazy from backstay.sources.repository.saved_state import Omission
-lazy from backstay.telemetry.details import tell_detail
+lazy from backstay.telemetry.details import log_detail
 lazy from backstay.text.times import moment_text
 
-_PATIENCE_SECONDS = 60.0
+_WAIT_SECONDS = 60.0
 """A share that hangs must not hide the other copies."""
-_PLAIN_PATIENCE_SECONDS = 15.0
+_PLAIN_WAIT_SECONDS = 15.0
 _ONE_RUN = timedelta(seconds=30)
 """One run writes to all copies, and may date their batches this far apart."""
 _MOST_COMPARED = 32
@@ -182,13 +182,13 @@ def choose_copy(
     if len(jobs) == 1 and not plain:
         return alone
     access.identities()  # a key from a pipe or a prompt is read once, and not in a thread
-    answers = ThreadedWorkers().work(jobs, _PATIENCE_SECONDS)
+    answers = ThreadedWorkers().work(jobs, _WAIT_SECONDS)
     if isinstance(answers[default.entry.name], errors.Usage):
         return alone
     choice = rank(list(_copies(answers, cluster)), accepts_older=accepts_older)
     for warning in choice.warnings(SystemClock().now()):
         reporter.warn(warning)
-    tell_detail(f"checked {', '.join(jobs)}; the best restore point is in {choice.best.name}")
+    log_detail(f"checked {', '.join(jobs)}; the best restore point is in {choice.best.name}")
     if plain and _warn_of_newer_files(plain, access.of(default.configuration), configured.name, choice.best, reporter):
         return replace(choice, has_newer_file=True)
     return choice
@@ -201,7 +201,7 @@ def _warn_of_newer_files(
     if best.revision is None or best.time is None:
         return False
     jobs = {one.name: partial(newer_file, one.location, access, cluster, best.revision, best.time) for one in plain}
-    answers = ThreadedWorkers().work(jobs, _PLAIN_PATIENCE_SECONDS)
+    answers = ThreadedWorkers().work(jobs, _PLAIN_WAIT_SECONDS)
     for name, answer in answers.items():
         if isinstance(answer, errors.BackstayError):
             reporter.warn(_unreadable(name, answer))
@@ -228,7 +228,7 @@ def _ask(named: Named, cluster: str, *, access: Access, at: str, cache: Path | N
     with opened_repository(
         named.entry.location, access, SilentReporter(), read_only=True, cache=cache, accepts_remains=True
     ) as repository:
-        catalogue = read_candidates(repository, at, cluster).require_sound()
+        catalogue = read_candidates(repository, at, cluster).require_intact()
         try:
             points = catalogue.of_cluster(cluster)
             latest = choose_point(repository, points, LATEST)

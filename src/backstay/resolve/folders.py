@@ -14,12 +14,12 @@ from backstay.text.plural import counted
 lazy from backstay.backups.folder.choice import choose, doubts, read_wanted
 lazy from backstay.backups.folder.clusters import foreign_files
 lazy from backstay.backups.folder.scan import has_one_snapshot, has_snapshots
-lazy from backstay.backups.folder.survey import Outcome, SnapshotFile, survey
+lazy from backstay.backups.folder.survey import FileCondition, SnapshotFile, survey
 lazy from backstay.backups.folder.timestamps import CLOCK_SKEW
 lazy from backstay.repository.object_names import DESCRIPTION
 lazy from backstay.runtime.clock import SystemClock
 lazy from backstay.snapshot.opened import Unpacking
-lazy from backstay.telemetry.details import tell_detail
+lazy from backstay.telemetry.details import log_detail
 lazy from backstay.text.times import moment_text
 
 
@@ -80,7 +80,7 @@ def chosen_snapshot(folder: str, unpacking: Unpacking, reporter: Reporter, *, at
         f"{moment_text(file.time, now)} UTC" if file.is_dated else f"revision {file.revision}; no date in the file name"
     )
     which = "the latest valid snapshot" + (f" for `{at}`" if wanted.span is not None else "")
-    unread = sum(other.outcome is Outcome.UNREAD for other in found.files)
+    unread = sum(other.outcome is FileCondition.UNREAD for other in found.files)
     reporter.note(
         f"reading {file.path} ({when})"
         + ("" if wanted.back or wanted.revision is not None else f", {which}")
@@ -88,7 +88,7 @@ def chosen_snapshot(folder: str, unpacking: Unpacking, reporter: Reporter, *, at
         file=str(file.path),
     )
     for other in passed_over:
-        tell_detail(f"{other.path} is {other.outcome.value}: {other.why}")
+        log_detail(f"{other.path} is {other.outcome.value}: {other.why}")
     if passed_over:
         skipped = counted(len(passed_over), "newer invalid file")
         reporter.warn(advice("skipped {} (see `backstay verify {}`)", skipped, folder), file=str(passed_over[0].path))
@@ -96,7 +96,7 @@ def chosen_snapshot(folder: str, unpacking: Unpacking, reporter: Reporter, *, at
         reporter.warn(
             f"{file.path} was last modified after `{at}`; the timestamp in its name may be in a different time zone"
         )
-    if file.outcome is Outcome.USABLE:
+    if file.outcome is FileCondition.USABLE:
         reporter.warn(f"{file.path}: {file.why}")
     for sentence in (*(() if cluster else foreign_files(found.clusters)), *doubts(found, own)):
         reporter.warn(sentence)
@@ -111,6 +111,6 @@ def older_snapshots(folder: str, unpacking: Unpacking, reporter: Reporter, *, cl
 def older_files(folder: str, unpacking: Unpacking, reporter: Reporter, *, cluster: str = "") -> list[SnapshotFile]:
     """The good files before the one of `chosen_snapshot`, the newest first. Verifies all files, and raises the same errors."""
     found = survey([Path(folder)], replace(unpacking, progress=reporter.watch()), SystemClock().now())
-    if unreadable := [file for file in found.files if file.outcome is Outcome.UNREADABLE]:
+    if unreadable := [file for file in found.files if file.outcome is FileCondition.UNREADABLE]:
         reporter.warn(f"{counted(len(unreadable), 'file')} could not be searched, including {unreadable[-1].path}")
     return list(choose(found, folder, cluster_name=cluster).older)

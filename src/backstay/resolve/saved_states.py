@@ -5,7 +5,7 @@ from functools import partial
 
 from backstay.backups.deletions.last_states import with_last_states
 from backstay.backups.deletions.log import Deletion, SavedState
-from backstay.backups.deletions.look import read_log
+from backstay.backups.deletions.scanner import read_log
 from backstay.backups.plain.notes import Notes
 from backstay.config.model import Cluster, Form, RepositoryEntry
 from backstay.errors.findings import Finding
@@ -53,7 +53,7 @@ def _path_of(location: str) -> str:
 
 def _lost_backups(entry: RepositoryEntry, states: Collection[SavedState], access: Access) -> list[SavedState]:
     with opened_repository(entry.location, access, SilentReporter(), reads_only_new=True) as repository:
-        whole = {point.id for point in read_catalogue(repository).require_sound().points if not point.is_state_only}
+        whole = {point.id for point in read_catalogue(repository).require_intact().points if not point.is_state_only}
         with_archive = whole - written_off(repository).archives
     return [state for state in states if state.backup not in (with_archive if state.is_archived else whole)]
 

@@ -112,7 +112,7 @@ class _Walk:
         """The results, after `run`."""
         database, check = self._database, self._check
         self._survey.finish()
-        sound = not any(finding.severity is Severity.ERROR for finding in (*check.findings, *self._survey.findings))
+        intact = not any(finding.severity is Severity.ERROR for finding in (*check.findings, *self._survey.findings))
         return Inspection(
             file_size=len(database.buffer),
             content_size=len(database.buffer),
@@ -130,7 +130,7 @@ class _Walk:
             contents=self._contents,
             attached_leases=frozenset(self._survey.live_leases()),
             trailer=Trailer.NOT_COMPARED,
-            hash_kv=self._hash_kv(rule) if rule is not None and sound else None,
+            hash_kv=self._hash_kv(rule) if rule is not None and intact else None,
             structure_findings=tuple(check.findings),
             record_findings=tuple(self._survey.findings),
         )

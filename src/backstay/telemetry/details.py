@@ -5,6 +5,6 @@ import logging
 details_log = logging.getLogger("backstay.details")
 
 
-def tell_detail(sentence: str) -> None:
+def log_detail(sentence: str) -> None:
     """Show `sentence` on stderr if -v was given. It must not contain a value of etcd, or a secret."""
     details_log.info("%s", sentence)

@@ -4,7 +4,7 @@ import logging
 import time
 from typing import Protocol
 
-lazy from backstay.telemetry.details import tell_detail
+lazy from backstay.telemetry.details import log_detail
 
 _log = logging.getLogger(__name__)
 
@@ -75,7 +75,7 @@ class LoggedProgress:
 
     def begin(self, phase: str, total_bytes: int | None) -> None:
         if phase != self._phase:
-            tell_detail(f"{_in_plain_words(phase)} ...")
+            log_detail(f"{_in_plain_words(phase)} ...")
         self._end_phase()
         self._phase = phase
         self._started = time.monotonic()

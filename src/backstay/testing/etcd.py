@@ -83,12 +83,12 @@ class Etcd:
     @property
     def environment(self) -> dict[str, str]:
         """The environment variables that point etcdctl and `backstay` to this store."""
-        said = {"ETCDCTL_ENDPOINTS": self.endpoint}
+        variables = {"ETCDCTL_ENDPOINTS": self.endpoint}
         if self.certificates is not None:
-            said["ETCDCTL_CACERT"] = str(self.certificates.authority)
-            said["ETCDCTL_CERT"] = str(self.certificates.certificate)
-            said["ETCDCTL_KEY"] = str(self.certificates.key)
-        return said
+            variables["ETCDCTL_CACERT"] = str(self.certificates.authority)
+            variables["ETCDCTL_CERT"] = str(self.certificates.certificate)
+            variables["ETCDCTL_KEY"] = str(self.certificates.key)
+        return variables
 
     @property
     def log(self) -> str:

@@ -29,7 +29,7 @@ START_SECONDS = 60.0
 """The time for a start, and the additional time for each GiB of data, which may come from a slow disk."""
 STOP_SECONDS = 30.0
 
-_LOOK_SECONDS = 0.1
+_POLL_SECONDS = 0.1
 _LAST_LINES = 20
 _NOTE_BYTES = 4096
 _ADDRESSES = "X_BACKSTAY_ADDRESSES="
@@ -103,7 +103,7 @@ class ChildServing:
         seconds = START_SECONDS * (1 + _data_bytes(self._data_dir) / (1 << 30))
         deadline = time.monotonic() + seconds
         while time.monotonic() < deadline:
-            ready, _, _ = select.select([listener], [], [], _LOOK_SECONDS)
+            ready, _, _ = select.select([listener], [], [], _POLL_SECONDS)
             if ready:
                 for line in listener.recv(_NOTE_BYTES).decode().splitlines():
                     if line.startswith(_ADDRESSES):
@@ -117,10 +117,10 @@ class ChildServing:
             else f"the server did not become ready within {seconds:.0f} s"
         )
         raise errors.StoreNotStarted(
-            "the embedded server failed to start", where=str(self._log), why=f"{what}\n{self._said()}"
+            "the embedded server failed to start", where=str(self._log), why=f"{what}\n{self._output()}"
         )
 
-    def _said(self) -> str:
+    def _output(self) -> str:
         return "\n".join(self._log.read_text(errors="replace").splitlines()[-_LAST_LINES:])
 
     def wait(self) -> int:

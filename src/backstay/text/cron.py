@@ -28,7 +28,7 @@ _NAMES = {
     "month": {name: at + 1 for at, name in enumerate(_MONTHS)},
     "weekday": {name: at for at, name in enumerate(_DAYS)},
 }
-_LOOKED_AT = 200
+_MAX_SCANNED = 200
 """So many starts show the usual interval of a schedule."""
 
 
@@ -124,7 +124,7 @@ def interval_of(text: str) -> str:
         plain = plain.removeprefix("@every ").strip()
         return plain if re.fullmatch(r"[1-9][0-9]{0,3}[mh]", plain) else ""
     try:
-        starts = list(islice(_starts(read_schedule(plain)), _LOOKED_AT))
+        starts = list(islice(_starts(read_schedule(plain)), _MAX_SCANNED))
     except ValueError:
         return ""
     pauses = Counter(later - earlier for earlier, later in pairwise(starts))

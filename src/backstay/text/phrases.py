@@ -6,7 +6,7 @@ from functools import cache
 _QUOTES = re.compile(r"""\\[nt]|[\\"'`´“”‘’«»]""")
 
 
-def says(phrases: tuple[str, ...], text: str) -> bool:
+def contains_phrase(phrases: tuple[str, ...], text: str) -> bool:
     """Whether a normalized `text` has one of the `phrases`."""
     return _pattern(phrases).search(text) is not None
 

@@ -17,7 +17,7 @@ def cut_off_members(state: ClusterState, groups: list[Members]) -> Members:
     A member counts only if the result would be one cluster: a majority serves and lists it, or it makes a majority with other
     such members. Without a majority, a connection is not enough.
     """
-    waiting = [member for member in state.members if not member.serves and _runs_with_sound_data(state, member)]
+    waiting = [member for member in state.members if not member.serves and _runs_with_valid_data(state, member)]
     if not groups:
         waiting = [_with_list(member, state.members[0]) for member in waiting]
         clusters = (tuple(other for other in waiting if _list_each_other(member, other)) for member in waiting)
@@ -38,7 +38,7 @@ def _with_list(member: MemberState, observer: MemberState) -> MemberState:
     return replace(member, cluster_id=observer.cluster_id, lists=observer.lists) if is_withheld else member
 
 
-def _runs_with_sound_data(state: ClusterState, member: MemberState) -> bool:
+def _runs_with_valid_data(state: ClusterState, member: MemberState) -> bool:
     """Whether `member` runs as a voter, and nothing in its data explains why it does not serve."""
     if member.is_learner or not _runs_on_its_data(member):
         return False

@@ -199,8 +199,8 @@ def _newest_usable_log(members: Iterable[MemberState]) -> MemberState | None:
 
 def has_log_of(member: MemberState, other: MemberState) -> bool:
     """Whether `member` has undamaged data with every entry of `other`."""
-    is_sound = member.data in (Data.WHOLE, Data.UNKNOWN) and member.cluster_id == other.cluster_id
-    return is_sound and member.log.last >= other.log.last
+    is_intact = member.data in (Data.WHOLE, Data.UNKNOWN) and member.cluster_id == other.cluster_id
+    return is_intact and member.log.last >= other.log.last
 
 
 def is_best_source(founder: MemberState, members: Members) -> bool:

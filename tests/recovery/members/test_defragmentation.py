@@ -21,7 +21,7 @@ from tests.support.hosts.three_hosts import Hosts, command
 from tests.support.server.acknowledged import writing
 from tests.support.server.member_soak import Report
 
-PATIENCE_SECONDS = 2.0
+WAIT_SECONDS = 2.0
 
 
 def test_members_are_defragmented_one_after_the_other(hosts: Hosts, tell: Report) -> None:
@@ -48,7 +48,7 @@ def test_a_member_that_takes_longer_than_the_client_waits_stops_the_round(
     hosts: Hosts, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Under load the size of a database always changes, so a new size does not prove that the defragmentation has ended."""
-    monkeypatch.setattr(online, "PATIENCE_SECONDS", PATIENCE_SECONDS)
+    monkeypatch.setattr(online, "WAIT_SECONDS", WAIT_SECONDS)
     before = {plane.name: len(list(defragmented(plane))) for plane in hosts}
     with hosts["cp1"].client() as client:
         options = replace(client.options, endpoints=tuple(Endpoint.parse(plane.endpoint) for plane in hosts))

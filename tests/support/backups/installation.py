@@ -40,7 +40,7 @@ from tests.support.services.blob_servers import S3Server
 PLACES = ("near", "far")
 KEYS, VALUE_BYTES = 10, 4000
 SERVICE, ARCHIVE = "backstay-etcd.service", "backstay-etcd-archive.service"
-_PATIENCE_SECONDS = 120
+_WAIT_SECONDS = 120
 
 
 @dataclass(frozen=True)
@@ -353,7 +353,7 @@ def _redate_files(folder: str, now: float) -> list[str]:
 
 
 def _wait(is_so: Callable[[], bool]) -> None:
-    deadline = time.monotonic() + _PATIENCE_SECONDS
+    deadline = time.monotonic() + _WAIT_SECONDS
     while not is_so():
         assert time.monotonic() < deadline, "the archive does not go on"
         time.sleep(0.05)

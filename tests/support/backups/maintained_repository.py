@@ -136,7 +136,7 @@ class MaintainedRepository(SampleRepository):
     def assert_all_restore(self, store: BlobStore | None = None) -> int:
         """Every point that is listed gives back what the cluster held; returns how many there are."""
         repository = self.opened(store)
-        points = read_catalogue(repository).require_sound().points
+        points = read_catalogue(repository).require_intact().points
         for point in points:
             elements, live = self.held[point.id]
             if point.is_state_only:

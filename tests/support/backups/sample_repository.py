@@ -232,7 +232,7 @@ class SampleRepository:
 
     def catalogue(self) -> Catalogue:
         """All points."""
-        return read_catalogue(self.repository()).require_sound()
+        return read_catalogue(self.repository()).require_intact()
 
     def commit(
         self, cluster: Cluster, *, rule: BaseRule | None = None, store: BlobStore | None = None, seed: int | None = None

@@ -66,7 +66,7 @@ def listening_ports(process: int) -> set[int]:
     return ports
 
 
-def _look(canaries: list[bytes], places: list[str]) -> Iterator[str]:
+def _check(canaries: list[bytes], places: list[str]) -> Iterator[str]:
     for process in filter(str.isdecimal, os.listdir("/proc")):
         if int(process) != os.getpid():
             yield from _found(f"/proc/{process}/cmdline", canaries)
@@ -92,7 +92,7 @@ def _found(path: str, canaries: list[bytes]) -> Iterator[str]:
             yield f"canary {number} in {path}"
 
 
-def _say(line: str) -> None:
+def _print_message(line: str) -> None:
     sys.stdout.write(f"{line}\n")
     sys.stdout.flush()
 
@@ -104,16 +104,16 @@ def _main() -> None:
         os.setgroups([])
         os.setgid(NOBODY)
         os.setuid(NOBODY)
-    _say("looking")
+    _print_message("looking")
     seen: dict[str, None] = {}
     rounds, is_over = 0, False
     while (
         not is_over
     ):  # the last look begins after the last command has ended, or it would miss what is there for a moment
         is_over = bool(select.select([sys.stdin], [], [], 0.1)[0])
-        seen.update(dict.fromkeys(_look(canaries, wanted["places"])))
+        seen.update(dict.fromkeys(_check(canaries, wanted["places"])))
         rounds += 1
-    _say(json.dumps({"seen": list(seen), "rounds": rounds}))
+    _print_message(json.dumps({"seen": list(seen), "rounds": rounds}))
 
 
 if __name__ == "__main__":

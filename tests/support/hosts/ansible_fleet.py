@@ -16,7 +16,7 @@ from tests.support.hosts.unit_runner import backstay_with_unit_runner
 from tests.support.services.login_server import LoginServer
 
 PLAYBOOK = Path(__file__).parents[3] / "deploy/ansible/site.yml"
-PATIENCE_SECONDS = 900
+WAIT_SECONDS = 900
 _NO_METADATA = {"AWS_EC2_METADATA_DISABLED": "true"}
 
 
@@ -71,7 +71,7 @@ class AnsibleFleet:
             cwd=self.home,
             capture_output=True,
             text=True,
-            timeout=PATIENCE_SECONDS,
+            timeout=WAIT_SECONDS,
         )
         assert done.returncode == 0, done.stdout + done.stderr
         return done
@@ -95,7 +95,7 @@ class AnsibleFleet:
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
             text=True,
-            timeout=PATIENCE_SECONDS,
+            timeout=WAIT_SECONDS,
         )
         self.outputs.append(done.stdout)
         (self.base / f"play-{len(self.outputs)}.log").write_text(done.stdout)

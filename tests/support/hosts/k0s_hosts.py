@@ -23,7 +23,7 @@ from tests.support.hosts.laptop import Laptop
 
 VARIABLE = "K0S_PROGRAM"
 STACK = "/var/lib/k0s/manifests/own"
-_PATIENCE_SECONDS = 600
+_WAIT_SECONDS = 600
 _PATH = "/opt/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 _DISABLED = "update-prober,autopilot,konnectivity-server,metrics-server,coredns,kube-proxy,network-provider,helm"
 
@@ -77,7 +77,7 @@ spec:
 
 
 def eventually(condition: Callable[[], object]) -> None:
-    assert wait_until(lambda: bool(condition()), SystemClock(), timeout=_PATIENCE_SECONDS, interval=0.1)
+    assert wait_until(lambda: bool(condition()), SystemClock(), timeout=_WAIT_SECONDS, interval=0.1)
 
 
 class Controller:
@@ -103,7 +103,7 @@ class Controller:
 
     def attempt(self, command: str) -> subprocess.CompletedProcess[str]:
         words = [*self.entry, "sh", "-c", command]
-        done = subprocess.run(words, input="", capture_output=True, text=True, timeout=_PATIENCE_SECONDS, check=False)
+        done = subprocess.run(words, input="", capture_output=True, text=True, timeout=_WAIT_SECONDS, check=False)
         sys.stdout.write(f"{self.name}$ {command}\n{done.stderr}{done.stdout}[status {done.returncode}]\n")
         return done
 

@@ -11,7 +11,7 @@ from typing import Any
 from tests.support.commands.terminal import COLUMNS, pseudo_terminal
 from tests.support.hosts import ssh_stand_in
 
-PATIENCE_SECONDS = 600
+WAIT_SECONDS = 600
 _WATCHED_BACKSTAY = Path(__file__).with_name("laptop_disk.py")
 _BEHIND_A_FIREWALL = """
 from backstay.__main__ import main
@@ -67,7 +67,7 @@ class Laptop:
     def run(self, *words: str | Path, typed: str = "", **variables: str) -> subprocess.CompletedProcess[str]:
         with self.start(*words, **variables) as process:
             try:
-                out, err = process.communicate(typed, PATIENCE_SECONDS)
+                out, err = process.communicate(typed, WAIT_SECONDS)
             finally:
                 process.kill()
         sys.stdout.write(f"$ backstay {' '.join(map(str, words))}\n{err}{out}[status {process.returncode}]\n")
@@ -84,7 +84,7 @@ class Laptop:
         screen = io.StringIO()
         with pseudo_terminal(screen) as terminal:
             streams = {"stdin": subprocess.DEVNULL, "stdout": terminal, "stderr": terminal}
-            found = subprocess.call(command, env=variables, cwd=self.home, timeout=PATIENCE_SECONDS, **streams)
+            found = subprocess.call(command, env=variables, cwd=self.home, timeout=WAIT_SECONDS, **streams)
         assert found == status and "Traceback" not in screen.getvalue(), screen.getvalue()
         return screen.getvalue()
 

@@ -22,7 +22,7 @@ from tests.support.hosts.kubelet import MORTAL
 
 LEADER_KEY = b"/service/shop/leader"
 
-_PATIENCE_SECONDS = 300
+_WAIT_SECONDS = 300
 _ISOLATED = (
     "unshare",
     f"--map-user={NOBODY}",
@@ -93,7 +93,7 @@ class PatroniNode:
         assert self._process is not None
         pid = self._process.pid
         os.kill(int(Path(f"/proc/{pid}/task/{pid}/children").read_text()), signal.SIGTERM)
-        self._process.wait(_PATIENCE_SECONDS)
+        self._process.wait(_WAIT_SECONDS)
 
     def leads(self) -> bool:
         """Whether it has the lock, and its database accepts writes."""
@@ -120,7 +120,7 @@ class PatroniNode:
         return (self._place / "patroni.log").read_text(errors="replace")
 
     def wait_for(self, condition: Callable[[], bool]) -> None:
-        assert wait_until(condition, SystemClock(), timeout=_PATIENCE_SECONDS, interval=0.5), self.log()[-4000:]
+        assert wait_until(condition, SystemClock(), timeout=_WAIT_SECONDS, interval=0.5), self.log()[-4000:]
 
     def _query(self, statements: str) -> subprocess.CompletedProcess[str]:
         command = [

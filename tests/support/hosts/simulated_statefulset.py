@@ -29,7 +29,7 @@ from tests.support.harness.peers import Peer
 from tests.support.hosts import kubectl_stand_in
 from tests.support.incidents.busy_machine import timed_reads
 
-_PATIENCE_SECONDS = 600
+_WAIT_SECONDS = 600
 _INDEX = "metadata.labels['apps.kubernetes.io/pod-index']"
 
 
@@ -130,7 +130,7 @@ class SimulatedStatefulSet:
 
     def ask(self, index: int, call: Callable[[Client], Any]) -> Any:
         """Repeat a request until the member answers it."""
-        deadline = time.monotonic() + _PATIENCE_SECONDS / 5
+        deadline = time.monotonic() + _WAIT_SECONDS / 5
         while True:
             try:
                 with self.client(index) as client:
@@ -158,7 +158,7 @@ class SimulatedStatefulSet:
     def scale_up(self) -> None:
         """As a person or a controller might. Returns when each new pod has tried to start."""
         self.spec["replicas"] = self.size
-        assert wait_until(lambda: len(self.pods) == self.size, SystemClock(), timeout=_PATIENCE_SECONDS)
+        assert wait_until(lambda: len(self.pods) == self.size, SystemClock(), timeout=_WAIT_SECONDS)
 
     def run(self, *words: str | Path, kill: str = "", crash: str = "") -> tuple[int, Any]:
         """The exit status of a command, and its result or its error."""
@@ -192,7 +192,7 @@ class SimulatedStatefulSet:
             stderr=output,
             text=True,
             start_new_session=True,
-            timeout=_PATIENCE_SECONDS,
+            timeout=_WAIT_SECONDS,
             check=False,
         )
 

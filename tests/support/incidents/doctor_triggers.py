@@ -8,7 +8,7 @@ from types import SimpleNamespace
 from typing import Any, cast
 
 from backstay import errors
-from backstay.backups.folder.survey import Outcome, SnapshotFile, Survey
+from backstay.backups.folder.survey import FileCondition, SnapshotFile, Survey
 from backstay.backups.folder.timestamps import TimeSource
 from backstay.cluster.peer_handshake import FailedHandshake, Fault
 from backstay.doctor import checks
@@ -146,9 +146,9 @@ def of_server(datastore: str) -> Facts:
 
 OWN = frozenset({"10.0.0.1"})
 HOUR, DAY = timedelta(hours=1), timedelta(days=1)
-_TRUNCATED = SnapshotFile(Path("/backup/monday.db"), 10, NOW, TimeSource.FILE, NOW, Outcome.DAMAGED)
+_TRUNCATED = SnapshotFile(Path("/backup/monday.db"), 10, NOW, TimeSource.FILE, NOW, FileCondition.DAMAGED)
 
-_LOCKED = replace(_TRUNCATED, outcome=Outcome.UNREADABLE, error=errors.DecryptionFailed("no identity"))
+_LOCKED = replace(_TRUNCATED, outcome=FileCondition.UNREADABLE, error=errors.DecryptionFailed("no identity"))
 
 FORBIDDEN = KubectlResult(
     "https://10.0.0.1:6443", denial='namespaces is forbidden: User "kubernetes-admin" cannot list', has_binding=False
@@ -295,7 +295,7 @@ TRIGGERS: dict[str, Callable[[], Facts]] = {
     "backup-ahead": lambda: facts(
         backups=(BackupFacts(Path("/backup"), (replace(healthy.BACKUP, revision=10**9),), DISK),)
     ),
-    "backup-failing": lambda: facts(backup_troubles=(ATTEMPT_FAILED.at("far", "target-full"),)),
+    "backup-failing": lambda: facts(backup_problems=(ATTEMPT_FAILED.at("far", "target-full"),)),
     "keys-gone": lambda: facts(earlier=EarlierHistory(900, "5d1c-2 in near", "many keys are gone", "near@5d1c-2")),
     "backup-files": lambda: facts(named_files=((Path("/backup"), Survey((_TRUNCATED,), ())),)),
     "backups-locked": lambda: facts(named_files=((Path("/backup"), Survey((_LOCKED,), ())),)),

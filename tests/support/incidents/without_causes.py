@@ -12,7 +12,7 @@ def without_causes() -> Iterator[None]:
     with (
         mock.patch("backstay.doctor.rules.RULES", ()),
         mock.patch("backstay.doctor.signatures.OF_ETCD", ()),
-        mock.patch("backstay.doctor.vitals.ailments.find_causes", return_value=[]),
+        mock.patch("backstay.doctor.vitals.diagnosed_causes.find_causes", return_value=[]),
         mock.patch("backstay.cli.output.diagnosis.is_needed", return_value=True),  # a finding has a remedy too
     ):
         yield

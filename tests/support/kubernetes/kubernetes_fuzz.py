@@ -255,7 +255,7 @@ def _too_slow(*_: object) -> None:
     raise TooSlow
 
 
-def _say(line: str) -> None:
+def _print_message(line: str) -> None:
     sys.stdout.write(f"{line}\n")
     sys.stdout.flush()
 
@@ -280,15 +280,15 @@ def main() -> int:
                 examiner.examine(good, hostile)
             except Exception:
                 failures += 1
-                _say(f"FAILED seed {seed} number {number} key {hostile.key!r}")
-                _say("".join(traceback.format_exc().splitlines(keepends=True)[-9:]))
+                _print_message(f"FAILED seed {seed} number {number} key {hostile.key!r}")
+                _print_message("".join(traceback.format_exc().splitlines(keepends=True)[-9:]))
             finally:
                 signal.alarm(0)
             slowest = max(slowest, time.monotonic() - begun)
             values += 1
         seed += 1
     memory = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss >> 10
-    _say(
+    _print_message(
         f"seeds {options.seed}..{seed - 1}: {values} values, {failures} failures, slowest {slowest:.2f} s, {memory} MiB"
     )
     return 1 if failures else 0

@@ -22,7 +22,7 @@ from tests.support.hosts.containers import container_command
 from tests.support.hosts.kubelet import MORTAL
 from tests.support.kubernetes.kubernetes_api import KubernetesApi, Refused
 
-LOOK_SECONDS = 0.3
+POLL_SECONDS = 0.3
 HEARTBEAT_SECONDS = 10.0
 _ROOM = {"cpu": "4", "memory": "8Gi", "pods": "110", "ephemeral-storage": "100Gi"}
 _OVER = ("Succeeded", "Failed")
@@ -61,7 +61,7 @@ class Node(threading.Thread):
 
     def run(self) -> None:
         beaten = time.monotonic()
-        while not self._is_over.wait(LOOK_SECONDS):
+        while not self._is_over.wait(POLL_SECONDS):
             if time.monotonic() - beaten > HEARTBEAT_SECONDS:
                 self._beat()
                 beaten = time.monotonic()

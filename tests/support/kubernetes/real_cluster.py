@@ -17,7 +17,7 @@ from typing import Any
 import backstay
 from tests.support.incidents.busy_machine import are_slow
 from tools.cluster.disks import READY
-from tools.cluster.guest import PATIENCE_SECONDS, Guest, Result
+from tools.cluster.guest import WAIT_SECONDS, Guest, Result
 from tools.cluster.images import PAUSE, REGISTRY
 
 ROOT = Path(__file__).resolve().parents[3]
@@ -78,12 +78,12 @@ class Host:
 
     def type_until_quiet(self, page: str, command: str, more: str = "") -> Result:
         """Repeat a `doctor` until it ends with 0. It may complain only while the test's own client has a reason to."""
-        deadline = time.monotonic() + PATIENCE_SECONDS
+        deadline = time.monotonic() + WAIT_SECONDS
         while True:
             client = self.guest.start(_TIMED_REQUESTS)
             result = self.type(page, command, more, status=(0, 3, 4))
             self.check("pkill --full '^curl .*readyz.request='")
-            answers = [line.split() for line in client.result(PATIENCE_SECONDS).out.splitlines()]
+            answers = [line.split() for line in client.result(WAIT_SECONDS).out.splitlines()]
             if result.status == 0:
                 return result
             has_failed = any(status != "200" for status, _ in answers)
@@ -100,7 +100,7 @@ class Host:
         """What `doctor` says now."""
         return self.backstay("doctor", status=(0, 3, 4))
 
-    def until_cause(self, *causes: str, seconds: float = PATIENCE_SECONDS / 3) -> dict[str, Any]:
+    def until_cause(self, *causes: str, seconds: float = WAIT_SECONDS / 3) -> dict[str, Any]:
         """The first diagnosis with one of these causes. The kubelet needs some seconds to notice a change."""
         deadline = time.monotonic() + seconds
         while (diagnosis := self.diagnosis())["cause"] not in causes:

@@ -26,7 +26,7 @@ from tests.support.samples.released_program import ROOT
 USER = "admin"
 PATH = "/usr/local/sbin:/usr/sbin:/usr/bin:/sbin:/bin"
 DISKS = ("/var/lib", "/var/log", "/var/tmp", "/run", "/opt", "/mnt", "/media", "/home", "/tmp", "/usr/local/sbin")
-PATIENCE_SECONDS = 400
+WAIT_SECONDS = 400
 _CLONE_NEWPID = 0x20000000
 _PYTHON = os.path.realpath(sys.executable)
 _PYTHON_HOME = Path(sys.base_prefix).resolve()
@@ -76,7 +76,7 @@ def require_machines() -> None:
 
 
 def eventually(condition: Callable[[], object], otherwise: str) -> None:
-    deadline = time.monotonic() + PATIENCE_SECONDS
+    deadline = time.monotonic() + WAIT_SECONDS
     while not condition():
         assert time.monotonic() < deadline, otherwise
         time.sleep(0.5)
@@ -204,7 +204,7 @@ def process_tree(pid: int) -> list[int]:
 def read_screen(process: subprocess.Popen[bytes]) -> Screen:
     """Wait for a process that was started with `CAPTURED`."""
     try:
-        printed, _ = process.communicate(timeout=PATIENCE_SECONDS)
+        printed, _ = process.communicate(timeout=WAIT_SECONDS)
     finally:
         process.kill()
     return Screen(process.returncode, printed.decode(errors="replace"))

@@ -20,7 +20,7 @@ from backstay.etcd import Client
 from backstay.testing import Etcd
 from tests.support.server.encrypted_store import CHANGED, change_key, hearing_hangups, until_logged
 
-PATIENCE_SECONDS = 120
+WAIT_SECONDS = 120
 LEASE_SECONDS = 7200
 
 
@@ -145,7 +145,7 @@ def write_encrypted_store(directory: Path) -> dict[int, dict[str, str]]:
 
 
 def _until(is_reached: Callable[[], bool]) -> None:
-    deadline = time.monotonic() + PATIENCE_SECONDS
+    deadline = time.monotonic() + WAIT_SECONDS
     while not is_reached():
         assert time.monotonic() < deadline, "the archive does not get there"
         time.sleep(0.2)

@@ -12,7 +12,7 @@ from backstay.blobs.interface import BlobStore
 from backstay.formats.acceptance import Acceptance
 from backstay.formats.assessment import Answer, Assessment
 from backstay.formats.break_kind import BreakKind
-from backstay.formats.comparison import Comparison, Outcome
+from backstay.formats.comparison import Comparison, ComparisonResult
 from backstay.repository.lineage.catalogue import facts_of, read_catalogue
 from backstay.repository.lineage.public_facts import PublicFacts
 from backstay.repository.losses import Losses, ManifestRange
@@ -33,7 +33,8 @@ from tests.support.samples import golden_record
 
 OTHER = "5d1c9f3a77e2b014"
 PUBLIC = PublicFacts(
-    Comparison(Outcome.CONTINUES, f"{OTHER}-42", "0c5be1", 7), Assessment(Answer.YES, Answer.NO, Answer.ELSEWHERE)
+    Comparison(ComparisonResult.CONTINUES, f"{OTHER}-42", "0c5be1", 7),
+    Assessment(Answer.YES, Answer.NO, Answer.ELSEWHERE),
 )
 RELEASES = {
     Release(BEGIN, (f"{OTHER}-1",), reason="cp3 was retired"),
@@ -76,7 +77,7 @@ def documented_repository() -> SampleRepository:
 def meaning_of(store: BlobStore) -> dict[str, object]:
     """All that the documents in `store` say."""
     opened = open_repository(store, ())
-    points = read_catalogue(opened).require_sound().points
+    points = read_catalogue(opened).require_intact().points
     return {
         "root": (opened.description, opened.trust),
         "points": [(point.id, point.public, facts_of(opened, point)) for point in points],

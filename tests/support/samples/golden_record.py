@@ -5,7 +5,7 @@ from datetime import timedelta
 from pathlib import Path
 
 from backstay.blobs.local import LocalStore
-from backstay.repository.record.entries import Entry, Kind, Promise, RecordedTrouble, RepositoryRpo
+from backstay.repository.record.entries import Entry, Kind, Promise, RecordedProblem, RepositoryRpo
 from backstay.repository.record.segments import append
 from tests.support.backups.sample_repository import BEGIN, SampleRepository, small_history
 
@@ -13,13 +13,13 @@ HOUR = timedelta(hours=1)
 PROMISE = Promise(
     rpo=HOUR, rto=HOUR / 4, retention="30d", repositories=(RepositoryRpo("near", HOUR), RepositoryRpo("far", HOUR))
 )
-TROUBLE = RecordedTrouble(code="attempt-failed", repository="far", cause="storage-full")
+PROBLEM = RecordedProblem(code="attempt-failed", repository="far", cause="storage-full")
 ENTRIES = (
     Entry(kind=Kind.BACKUP, time=BEGIN, host="cp1", subject="0123456789abcdef-1", milliseconds=800),
     Entry(kind=Kind.BACKUP, time=BEGIN + HOUR, host="cp2", subject="0123456789abcdef-2", previous=BEGIN),
     Entry(kind=Kind.BACKUP, time=BEGIN + 2 * HOUR, host="cp1", result="storage-full", repository="far"),
     Entry(
-        kind=Kind.VERDICT, time=BEGIN + 3 * HOUR, host="cp1", result=TROUBLE.code, promise=PROMISE, troubles=(TROUBLE,)
+        kind=Kind.VERDICT, time=BEGIN + 3 * HOUR, host="cp1", result=PROBLEM.code, promise=PROMISE, troubles=(PROBLEM,)
     ),
     Entry(
         kind=Kind.DRILL,

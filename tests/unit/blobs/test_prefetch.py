@@ -14,14 +14,14 @@ class ConcurrencyCounter:
     def __init__(self, together: int) -> None:
         self.begun, self.running, self.most = 0, 0, 0
         self._lock = threading.Lock()
-        self._gate = threading.Barrier(together)
+        self._watermark = threading.Barrier(together)
 
     def call(self, number: int, fails: int = -1) -> int:
         with self._lock:
             self.begun += 1
             self.running += 1
             self.most = max(self.most, self.running)
-        self._gate.wait(timeout=10)
+        self._watermark.wait(timeout=10)
         with self._lock:
             self.running -= 1
         if number == fails:

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from backstay import errors
-from backstay.cli.commands.ctl.decorator import say
+from backstay.cli.commands.ctl.decorator import print_line
 from backstay.cli.error_handler import EtcdctlFailure, render
 from backstay.cli.output.reporter import LogFormat, Reporting
 from tests.support.backups.sample_repository import small_history
@@ -41,7 +41,7 @@ def test_warnings_and_notes_are_escaped_in_a_pipe(capsys: pytest.CaptureFixture[
 
 def test_errors_in_the_wording_of_etcdctl_are_escaped(capsys: pytest.CaptureFixture[str]) -> None:
     assert_harmless(render(EtcdctlFailure(FORGED, 1), status=1, as_json=False, with_details=False))
-    say("\x1b[2J", err=True)
+    print_line("\x1b[2J", err=True)
     assert capsys.readouterr().err == "\\u001b[2J\n"
 
 

@@ -23,7 +23,7 @@ def console(tmp_path: Path) -> Iterator[ConsoleClient]:
 
 @pytest.mark.slow
 def test_a_slow_download_is_data_whatever_its_name(console: ConsoleClient, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(server, "PATIENCE_SECONDS", 0)
+    monkeypatch.setattr(server, "WAIT_SECONDS", 0)
     connection = http.client.HTTPConnection("127.0.0.1", console.port)
     connection.request("GET", "/file/keys?as=json", headers={"Cookie": console.cookie})
     answer = connection.getresponse()

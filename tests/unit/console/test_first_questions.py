@@ -128,7 +128,7 @@ def test_clusters_with_unverified_backups_are_not_called_good(tmp_path: Path) ->
     now = site.clock.now()
     site.datasets["a"].backups = tuple(backups(9, until=now))
     site.datasets["b"].backups = tuple(backups(9, until=now, level=""))
-    site.look_again = lambda _: None  # type: ignore[method-assign]
+    site.refresh_facts = lambda _: None  # type: ignore[method-assign]
     page = clusters.page(site)
     assert page.values["title"] == "The latest backup has not been verified yet for 1 of 2 clusters"
 

@@ -131,7 +131,7 @@ def test_a_damaged_backup_is_neither_hidden_nor_taken_for_another(level: str, da
 
 def test_a_slow_page_leads_to_itself(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Without its address, a page with `#...` at the end would never renew itself."""
-    monkeypatch.setattr(server, "PATIENCE_SECONDS", 0.1)
+    monkeypatch.setattr(server, "WAIT_SECONDS", 0.1)
     cluster = Cluster()
     cluster.put(b"/a", b"1")
     with served(site_of(cluster.file(tmp_path / "slow.db"), tmp_path / "state")) as console:

@@ -9,7 +9,7 @@ import pytest
 
 from backstay import errors
 from backstay.backups.agent.repository_destination import RepositoryCopy
-from backstay.daemon.archive_threads import Archives, _Reports, _trouble_of
+from backstay.daemon.archive_threads import Archives, _problem_set_of, _Reports
 from backstay.runtime.clock import SystemClock
 from backstay.runtime.wait import wait_until
 from backstay.telemetry import SilentReporter
@@ -24,7 +24,7 @@ def test_only_a_restart_of_etcd_is_waited_for(
 ) -> None:
     reports = _Reports("eu", "near", tmp_path, SilentReporter(), mock.Mock(monotonic=lambda: 0))
     reports.status(mock.Mock(problem=problem, until=None, waiting_bytes=0, resent=0))
-    assert [second for second in (5, 45, 120) if _trouble_of([reports], second, 1) is not None] == alerts_at
+    assert [second for second in (5, 45, 120) if _problem_set_of([reports], second, 1) is not None] == alerts_at
 
 
 def test_the_archive_of_a_service_restarts_when_its_repository_moves(

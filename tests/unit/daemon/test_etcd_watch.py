@@ -6,8 +6,8 @@ from datetime import timedelta
 
 import pytest
 
-from backstay.backups.agent.problems import Trouble
-from backstay.daemon.etcd_watch import interval_of_looks, with_answer
+from backstay.backups.agent.problems import ProblemSet
+from backstay.daemon.etcd_watch import check_interval, with_answer
 from backstay.etcd.connection_options import ConnectionOptions
 from backstay.jobs.backup.etcd_answer import EtcdAnswer, _ask_endpoint
 from backstay.snapshot.hash_history import HashHistory
@@ -19,7 +19,7 @@ def seconds_until_compared(timer: int, first_compaction: int, last_look: int) ->
     """The backup is at second 0, and revisions are seconds. Each compaction has the revision of the one before it."""
     history = HashHistory()
     for now in range(timer, 3600, timer):
-        interval = interval_of_looks(is_in_trouble=False, backup_age=timedelta(seconds=now))
+        interval = check_interval(has_open_problem=False, backup_age=timedelta(seconds=now))
         if timedelta(seconds=now - last_look) < interval:
             continue
         last_look = now
@@ -47,7 +47,7 @@ def test_a_timeout_is_reported_as_a_timeout_and_not_as_a_member_that_is_down() -
         slow = _ask_endpoint(options, options.endpoints[0])
     refused = _ask_endpoint(options, options.endpoints[0])
     evidence = [
-        with_answer(Trouble(), EtcdAnswer([one]), (), is_outage_told=False).pending[0].evidence
+        with_answer(ProblemSet(), EtcdAnswer([one]), (), is_outage_alerted=False).pending[0].evidence
         for one in (slow, refused)
     ]
     assert [text.partition(" (")[0] for text in evidence] == [

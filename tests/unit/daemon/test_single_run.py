@@ -13,7 +13,7 @@ import pytest
 from backstay import errors
 from backstay.backups.agent.alerts import BACKUPS, CHECKS, ETCD, MAINTENANCE, Topic, open_problems
 from backstay.backups.agent.journal import RunJournal
-from backstay.backups.agent.problems import Problem, Trouble
+from backstay.backups.agent.problems import Problem, ProblemSet
 from backstay.cli.app import run
 from backstay.daemon.etcd_watch import EtcdWatch
 from backstay.durable import LocalDisk
@@ -115,7 +115,9 @@ def test_a_run_that_is_killed_in_its_drill_has_not_failed_to_back_up(host: Host)
 
 def test_a_failed_check_is_told_before_the_verdict_and_reaches_the_other_hosts(host: Host) -> None:
     told_before: list[str] = []
-    host.replace("backups.agent.troubles.of_checks", lambda _: Trouble.of([Problem(code="drill-failed", evidence="")]))
+    host.replace(
+        "backups.agent.run_problems.of_checks", lambda _: ProblemSet.of([Problem(code="drill-failed", evidence="")])
+    )
     host.replace(VERDICT, lambda *_: told_before.extend(host.alerts))
     host.run()
     assert told_before == [CHECKS.name]
@@ -123,8 +125,8 @@ def test_a_failed_check_is_told_before_the_verdict_and_reaches_the_other_hosts(h
 
 
 def test_an_alert_of_the_verdict_reaches_the_other_hosts(host: Host) -> None:
-    trouble = Trouble.of([Problem(code="drill-overdue", evidence="")])
-    host.replace("backups.agent.troubles.of_verdict", lambda *_: trouble)
+    trouble = ProblemSet.of([Problem(code="drill-overdue", evidence="")])
+    host.replace("backups.agent.run_problems.of_verdict", lambda *_: trouble)
     host.run()
     assert host.heartbeats == [[], ["BackstayNeedsAttention drill-overdue"]]
 
@@ -180,7 +182,7 @@ def test_etcd_is_watched_after_the_result_without_the_lock_and_before_the_metric
     def watch(watch: EtcdWatch, *_: object, **__: object) -> None:
         with host.journal.lock():
             assert "saved to" in capsys.readouterr().out
-        watch.alerts.tell(ETCD, Trouble.of([Problem(code="disk-filling", evidence="")]))
+        watch.alerts.send(ETCD, ProblemSet.of([Problem(code="disk-filling", evidence="")]))
 
     host.replace(WATCH, watch)
     assert host.run() == 0

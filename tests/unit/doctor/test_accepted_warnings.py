@@ -27,13 +27,13 @@ def test_accepting_every_code_changes_no_answer_about_an_error() -> None:
 
 @pytest.mark.parametrize("code", ["attempt-failed", "rpo-breached", "verification-failed", "copy-unreachable"])
 def test_a_failed_backup_stays_although_doctor_shows_it_as_a_warning(code: str) -> None:
-    failed = facts(backup_troubles=(catalogue()[code].at("far", "it failed"),))
+    failed = facts(backup_problems=(catalogue()[code].at("far", "it failed"),))
     assert worst(diagnose_with(ALL, failed, list(catalogue())).findings) is Severity.WARNING
 
 
 @pytest.mark.parametrize("code", ["backup-uncompared", "archive-gap", "mount-silent"])
 def test_lost_data_and_a_place_that_was_not_examined_forbid_an_all_clear(code: str) -> None:
-    troubled = facts(backup_troubles=(catalogue()[code].at("far", "something is missing", remedy="look for it"),))
+    troubled = facts(backup_problems=(catalogue()[code].at("far", "something is missing", remedy="look for it"),))
     assert [finding.code for finding in diagnose_with(ALL, troubled, [code]).findings] == [code]
 
 

@@ -4,8 +4,8 @@ from dataclasses import replace
 
 import pytest
 
-from backstay.doctor.vitals.ailments import Cause, find_causes
 from backstay.doctor.vitals.counters import Counters, Reading
+from backstay.doctor.vitals.diagnosed_causes import Cause, find_causes
 from backstay.doctor.vitals.episodes import Course
 from backstay.doctor.vitals.history import Sample, periods_of
 from tests.support.incidents.vital_signs import MONTH, TIME, gained

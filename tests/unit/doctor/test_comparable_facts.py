@@ -14,8 +14,8 @@ from backstay.doctor.diagnosis import diagnose_with
 from backstay.doctor.facts import Facts
 from backstay.doctor.sheet.cells import Cell, FactSheet, Row
 from backstay.doctor.sheet.collector import sheet_of
-from backstay.doctor.vitals.ailments import find_ailments
 from backstay.doctor.vitals.counters import Counters
+from backstay.doctor.vitals.diagnosed_causes import diagnose_causes
 from backstay.doctor.vitals.episodes import Course
 from backstay.doctor.vitals.load import load_of
 from backstay.doctor.vitals.member import Vitals
@@ -48,7 +48,7 @@ def stalled_in_turn(elections: int) -> tuple[Vitals, ...]:
 
 
 def lasting_causes(members: tuple[Vitals, ...]) -> set[str]:
-    return {ailment.cause for ailment in find_ailments(members) if ailment.course is not Course.OVER}
+    return {ailment.cause for ailment in diagnose_causes(members) if ailment.course is not Course.OVER}
 
 
 def test_slow_syncs_of_successive_leaders_explain_their_elections() -> None:

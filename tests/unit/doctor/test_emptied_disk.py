@@ -46,7 +46,7 @@ def found(
     """What is said on a host whose API server has this authority, else that of the backup's cluster."""
     path = backup.parents[1] / "ca.crt"
     path.write_bytes(authority or authority_of(backup))
-    backups = backup_files.look(LocalHost(backup.parents[1]), (), None)
+    backups = backup_files.find_backup_files(LocalHost(backup.parents[1]), (), None)
     return earlier_history(
         facts(
             live=answers,

@@ -160,7 +160,7 @@ def test_lines_of_a_container_runtime_and_of_k0s_are_read_as_etcd_wrote_them() -
     assert line in parse_log("log", [f'time="x" level=info msg="{quoted}" component=etcd']).lines[0]
 
 
-@pytest.mark.parametrize("row", signatures.ALL, ids=lambda row: row.says[0])
+@pytest.mark.parametrize("row", signatures.ALL, ids=lambda row: row.phrases[0])
 def test_explain_knows_every_message_of_the_table(row: signatures.Signature) -> None:
-    for words in row.says:
+    for words in row.phrases:
         assert find_message(words.replace(" ... ", " x ") + "x") is not None, words

@@ -48,7 +48,7 @@ def test_no_search_enters_a_mount_that_hangs(tmp_path: Path, monkeypatch: pytest
     for name in ("is_dir", "is_file", "iterdir"):
         real = getattr(Path, name)
         monkeypatch.setattr(Path, name, lambda path, real=real: touched.append(path) or real(path))  # type: ignore[func-returns-value]
-    backup_files.look(LocalHost(tmp_path), (), None, silent)
+    backup_files.find_backup_files(LocalHost(tmp_path), (), None, silent)
     store.other_stores(Facts(NOW, silent_mounts=tuple(silent)), LocalHost(tmp_path))
     store.of_member(tmp_path / "mnt/etcd", None, SilentProgress(), silent)
     assert touched

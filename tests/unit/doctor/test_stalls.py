@@ -14,8 +14,8 @@ from backstay.doctor.chain import Fault, Link, Role
 from backstay.doctor.diagnosis import diagnose_with
 from backstay.doctor.facts import Facts
 from backstay.doctor.probes.vitals import is_delayed
-from backstay.doctor.vitals.ailments import Cause, find_ailments
 from backstay.doctor.vitals.counters import Counters, Reading, period_until, reading_of
+from backstay.doctor.vitals.diagnosed_causes import Cause, diagnose_causes
 from backstay.doctor.vitals.episodes import Course
 from backstay.doctor.vitals.log_events import EventKind, read_events
 from backstay.doctor.vitals.member import Vitals
@@ -43,7 +43,7 @@ THRICE = (3000, 2000, 1000)
 
 
 def warned(members: Sequence[Vitals]) -> list[str]:
-    lasting = (one for one in find_ailments(members) if one.course is not Course.OVER)
+    lasting = (one for one in diagnose_causes(members) if one.course is not Course.OVER)
     return [f"{one.cause} {one.member.name}" if one.member else one.cause for one in lasting]
 
 
@@ -59,8 +59,8 @@ def test_recorded_counters_name_only_the_ill_member_and_only_while_they_are_rece
         "large lists": ["heavy-requests cp2"],
     }
     assert warned(recorded(situation)) == expected.get(situation, [])
-    assert {one.member.name for one in find_ailments(recorded(situation)) if one.member} <= {"cp2"}
-    assert find_ailments(gained(*RECORDED[situation], seconds=MONTH)) == []
+    assert {one.member.name for one in diagnose_causes(recorded(situation)) if one.member} <= {"cp2"}
+    assert diagnose_causes(gained(*RECORDED[situation], seconds=MONTH)) == []
 
 
 def test_slow_round_trips_are_a_warning_once_requests_suffer() -> None:
@@ -70,9 +70,9 @@ def test_slow_round_trips_are_a_warning_once_requests_suffer() -> None:
 
 
 def test_a_cheap_disk_and_upkeep_are_silent() -> None:
-    assert find_ailments(gained({"sync_milliseconds": 27_000})) == []
-    assert find_ailments(recorded("snapshot and defragmentation")) == []
-    assert find_ailments(logged(*((ago, line) for ago in THRICE for line in (SYNC, DEFRAGMENTED, PUT)))) == []
+    assert diagnose_causes(gained({"sync_milliseconds": 27_000})) == []
+    assert diagnose_causes(recorded("snapshot and defragmentation")) == []
+    assert diagnose_causes(logged(*((ago, line) for ago in THRICE for line in (SYNC, DEFRAGMENTED, PUT)))) == []
 
 
 def test_stalls_that_come_only_with_backups_are_shown_but_are_no_warning() -> None:
@@ -86,8 +86,10 @@ def test_the_elections_of_a_rolling_restart_and_of_a_moved_leader_are_silent() -
         Reading(time=TIME, started=TIME - 10 - 20 * count, counters=Counters(elections=count)) for count in (3, 1, 0)
     ]
     members = zip(recorded("quiet"), readings, strict=True)
-    assert find_ailments([replace(one, reading=now, periods=(period_until(now, None),)) for one, now in members]) == []
-    assert find_ailments(gained({"elections": 3, "leader_moves": 3}, {"elections": 3})) == []
+    assert (
+        diagnose_causes([replace(one, reading=now, periods=(period_until(now, None),)) for one, now in members]) == []
+    )
+    assert diagnose_causes(gained({"elections": 3, "leader_moves": 3}, {"elections": 3})) == []
 
 
 @pytest.mark.parametrize(
@@ -105,7 +107,7 @@ def test_one_event_is_a_line_and_three_in_an_hour_are_a_warning(line: str, expec
         "OK: etcd is accepting requests, but had problems recently. PAST:"
     )
     assert warned(logged(*((ago, line) for ago in THRICE))) == [expected]
-    assert find_ailments(logged(*((ago + 3600, line) for ago in THRICE))) == []
+    assert diagnose_causes(logged(*((ago + 3600, line) for ago in THRICE))) == []
 
 
 def test_many_lines_of_one_stall_are_a_warning_only_just_after_it() -> None:
@@ -120,7 +122,7 @@ def test_a_heartbeat_that_waits_for_a_sync_is_no_pause() -> None:
 @pytest.mark.parametrize("line", [LIST, OLD_LIST])
 def test_heavy_requests_are_named_by_their_keys_unless_they_are_rare_or_pages(line: str) -> None:
     assert "for /pods/" in screen(facts(vitals=logged(*((ago, line) for ago in range(20, 0, -1)))))
-    assert find_ailments(logged(*((ago, line) for ago in range(3000, 0, -60)))) == []
+    assert diagnose_causes(logged(*((ago, line) for ago in range(3000, 0, -60)))) == []
     assert warned(logged(*((ago, line.replace("/pods/", f"/pods/{ago}")) for ago in range(20, 0, -1)))) == ["unknown"]
 
 
@@ -140,8 +142,8 @@ def test_crashes_are_named_with_their_reason(last_words: str, reason: str) -> No
 
 
 def test_a_stop_and_a_failed_start_are_no_crashes() -> None:
-    assert find_ailments(logged(*lives(4, "received signal; shutting down"), restarts=3)) == []
-    assert find_ailments(logged(*lives(5, "panic: invalid page", serves=False), restarts=4)) == []
+    assert diagnose_causes(logged(*lives(4, "received signal; shutting down"), restarts=3)) == []
+    assert diagnose_causes(logged(*lives(5, "panic: invalid page", serves=False), restarts=4)) == []
 
 
 def test_the_kubelets_count_stands_for_the_logs_that_it_has_deleted() -> None:
@@ -292,7 +294,7 @@ def test_streamed_lists_are_heavy_only_if_they_are_slow(waiting: int) -> None:
     first, second, third = watched(Counters(syncs=90, sent_bytes=1_200_000_000, requests={"RangeStream": 30}))
     period = replace(second.observation.period, open_requests={"RangeStream": waiting})
     second = replace(second, observation=replace(second.observation, period=period))
-    causes = [ailment.cause for ailment in find_ailments((first, second, third))]
+    causes = [ailment.cause for ailment in diagnose_causes((first, second, third))]
     assert causes == ([Cause.REQUESTS] if waiting else [])
 
 

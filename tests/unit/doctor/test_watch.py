@@ -11,8 +11,8 @@ import pytest
 
 from backstay import errors
 from backstay.doctor.facts import Facts
-from backstay.doctor.vitals.ailments import find_ailments
 from backstay.doctor.vitals.counters import Counters, Reading
+from backstay.doctor.vitals.diagnosed_causes import diagnose_causes
 from backstay.doctor.vitals.history import MOST_SAMPLES, Sample, WatchHistory, periods_of, read_history, with_sample
 from backstay.doctor.watch import judge
 from backstay.errors.suggest import advice, decode_advice, encode_advice
@@ -154,7 +154,7 @@ def test_the_history_dates_the_stall_of_last_night_and_its_backup() -> None:
     after = Counters(syncs=900, syncs_over_1s=2, snapshots=1)
     samples = sampled(lambda at: after if at > -500 else Counters(), range(-600, 1, 5))
     (own,) = gained({})
-    (found,) = find_ailments([replace(own, periods=tuple(periods_of(samples, "1", samples[-1].readings["1"])))])
+    (found,) = diagnose_causes([replace(own, periods=tuple(periods_of(samples, "1", samples[-1].readings["1"])))])
     assert found.evidence == "etcd stalled between 10:10 and 10:15 UTC; a backup of cp1 was running at the time"
 
 

@@ -6,7 +6,7 @@ import pytest
 
 from backstay.kube.encryption import read_configuration
 from backstay.kube.encryption.providers import is_garbage
-from backstay.kube.encryption.readability import Outcome, Readability, check_store
+from backstay.kube.encryption.readability import Readability, ReadResult, check_store
 from backstay.snapshot.opened import open_store
 from tests.support.kubernetes.encrypted_values import LOCAL_PROVIDERS, PLAIN, configuration, secrets
 from tests.unit.kube.kubernetes_values import pod, write_store
@@ -24,7 +24,7 @@ def check(tmp_path_factory: pytest.TempPathFactory) -> Check:
     return run
 
 
-def failures(result: Readability) -> list[tuple[str, str, Outcome, int]]:
+def failures(result: Readability) -> list[tuple[str, str, ReadResult, int]]:
     return [(group.provider, group.key_name, group.outcome, len(group.etcd_keys)) for group in result.unreadable]
 
 
@@ -34,14 +34,14 @@ def test_only_the_right_key_of_the_right_resource_reads_a_value(check: Check, ki
     for text in (configuration(right), configuration("identity", f"{kind}:two:b", right, resources=["*.*"])):
         assert check(values, text) == Readability(readable={"secrets": 3}, unreadable=(), unknown=())
     for text in ("", configuration(f"{kind}:two:a", "identity"), configuration(right, resources=["configmaps"])):
-        assert failures(check(values, text)) == [(kind, "one", Outcome.KEY_MISSING, 3)]
+        assert failures(check(values, text)) == [(kind, "one", ReadResult.KEY_MISSING, 3)]
 
 
 @pytest.mark.parametrize("kind", LOCAL_PROVIDERS)
 def test_each_value_of_an_overwritten_key_is_found_among_those_of_its_successor(check: Check, kind: str) -> None:
     old = secrets(f"{kind}:one:a", 1000, "/registry/secrets/old")
     result = check([*secrets(f"{kind}:one:b"), *old], configuration(f"{kind}:one:b"))
-    assert (result.readable, failures(result)) == ({"secrets": 3}, [(kind, "one", Outcome.KEY_WRONG, 1000)])
+    assert (result.readable, failures(result)) == ({"secrets": 3}, [(kind, "one", ReadResult.KEY_WRONG, 1000)])
     assert set(result.unreadable[0].etcd_keys) == {key for key, _ in old}
 
 
@@ -58,7 +58,7 @@ def test_random_bytes_that_begin_with_a_brace_are_not_an_object() -> None:
 
 def test_plain_values_of_a_covered_resource_need_the_provider_identity(check: Check) -> None:
     values = [(key, PLAIN) for key in (b"/registry/secrets/shop/a", b"/registry/ranges/serviceips", b"compact_rev_key")]
-    assert failures(check(values, configuration("aesgcm:one:a"))) == [("identity", "", Outcome.IDENTITY_MISSING, 1)]
+    assert failures(check(values, configuration("aesgcm:one:a"))) == [("identity", "", ReadResult.IDENTITY_MISSING, 1)]
     assert failures(check(values, configuration("aesgcm:one:a", "identity"))) == []
     everything = check(values, configuration("aesgcm:one:a", resources=["*.*"]))
     assert {group.resource for group in everything.unreadable} == {"pods", "secrets"}
@@ -81,4 +81,4 @@ def test_keys_that_another_program_has_are_unknown(check: Check) -> None:
     others = [*secrets("aesgcm:store-630dcd29:a"), *secrets("aescbc:1:a", 1, "/openshift.io/routes/shop")]
     result = check([*of_kms, *others], configuration("kms:cloud"))
     assert (len(result.unknown), result.unreadable) == (3, ())
-    assert failures(check(of_kms, configuration("kms:other"))) == [("kms", "cloud", Outcome.KEY_MISSING, 1)]
+    assert failures(check(of_kms, configuration("kms:other"))) == [("kms", "cloud", ReadResult.KEY_MISSING, 1)]

@@ -64,7 +64,7 @@ def api_server(authority: trustme.CA = SAVED.authority, name: str = "localhost")
 
 def check(root: Path, server: ApiServer) -> ClientAccess:
     write_files(root, SAVED.files())
-    return check_client_access(LocalHost(root), "127.0.0.1", server.server_port, "10.0.0.1", SystemClock(), patience=0)
+    return check_client_access(LocalHost(root), "127.0.0.1", server.server_port, "10.0.0.1", SystemClock(), max_wait=0)
 
 
 def test_the_saved_name_and_ca_pass(tmp_path: Path) -> None:

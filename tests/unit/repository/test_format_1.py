@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from backstay.formats.assessment import Answer
-from backstay.formats.comparison import Comparison, Outcome
+from backstay.formats.comparison import Comparison, ComparisonResult
 from backstay.repository import format_1
 from backstay.repository.format_1 import Values, decode_salt
 from backstay.repository.lineage.public_facts import NO_FACTS
@@ -18,7 +18,7 @@ GOLDEN = Path(__file__).parents[2] / "data/history"
 
 
 def test_the_golden_comparisons_are_read() -> None:
-    for outcome, line in zip(Outcome, (GOLDEN / "comparisons.txt").read_text().split(), strict=True):
+    for outcome, line in zip(ComparisonResult, (GOLDEN / "comparisons.txt").read_text().split(), strict=True):
         assert decode_salt(bytes.fromhex(line)).comparison == Comparison(outcome, "5d1c9f3a77e2b014-42", "0c5be1", 7)
     assert decode_salt(bytes(range(32))) == NO_FACTS
     assert decode_salt(b"") == NO_FACTS

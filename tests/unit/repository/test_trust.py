@@ -35,7 +35,7 @@ def test_a_manifest_of_an_unknown_writer_is_not_trusted() -> None:
     repo = SampleRepository()
     point = repo.back_up(small_history()).manifest
     store = resigned(repo, point.where, SigningKey(bytes(32)), lambda fields: None)
-    assert kind_of(lambda: read_catalogue(open_repository(store, ())).require_sound()) is errors.SignatureWrong.kind
+    assert kind_of(lambda: read_catalogue(open_repository(store, ())).require_intact()) is errors.SignatureWrong.kind
 
 
 def test_an_object_under_number_zero_hides_no_point() -> None:
@@ -209,7 +209,7 @@ def test_a_missing_trust_document_is_a_rollback_also_for_a_new_host() -> None:
     rolled_back = without(repo, object_names.trust(3))
     repository = open_repository(rolled_back, ())
     assert repository.trust.writers[1].revoked is None
-    assert kind_of(lambda: read_catalogue(repository).require_sound()) is errors.RepositoryRolledBack.kind
+    assert kind_of(lambda: read_catalogue(repository).require_intact()) is errors.RepositoryRolledBack.kind
     assert len(read_catalogue(repository).points) == 2
     assert kind_of(lambda: read_heads(repository, repo.now)) is errors.RepositoryRolledBack.kind
     assert kind_of(lambda: plan_rewrap(repository, repository.trust.recipients)) is errors.RepositoryRolledBack.kind
@@ -219,7 +219,7 @@ def test_a_missing_trust_document_is_a_rollback_also_for_a_new_host() -> None:
     early = repo.repository()
     with_trust(repo, lambda trust: trust)
     repo.back_up(cluster)
-    assert len(read_catalogue(early).require_sound().points) == 3
+    assert len(read_catalogue(early).require_intact().points) == 3
     assert early.trust.number == 4
 
 
@@ -228,8 +228,8 @@ def test_a_revoked_writer_cannot_make_the_repository_look_rolled_back() -> None:
     point = repo.back_up(cluster).manifest
     store = resigned(repo, point.where, repo.writer, lambda fields: fields.update(trust=99))
     assert (
-        kind_of(lambda: read_catalogue(open_repository(store, ())).require_sound()) is errors.RepositoryRolledBack.kind
+        kind_of(lambda: read_catalogue(open_repository(store, ())).require_intact()) is errors.RepositoryRolledBack.kind
     )
     repo.store = store
     with_trust(repo, lambda trust: replace(trust, writers=(replace(trust.writers[0], revoked={}),)))
-    assert read_catalogue(repo.repository()).require_sound().points == ()
+    assert read_catalogue(repo.repository()).require_intact().points == ()

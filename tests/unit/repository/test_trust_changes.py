@@ -34,7 +34,7 @@ def two_days() -> SampleRepository:
 
 
 def reached(repo: SampleRepository, repository: Repository, level: Level) -> set[Level]:
-    catalogue = read_catalogue(repository).require_sound()
+    catalogue = read_catalogue(repository).require_intact()
     verified = verify(
         repository, catalogue, catalogue.points, level,
         spill=Path("/tmp"), entropy=repo.entropy, progress=SilentProgress(),

@@ -50,7 +50,7 @@ class RecordingHandler:
 class HeldJournal:
     """Keeps what is submitted until `sync` is called."""
 
-    gate: extension.Gate | None = None
+    watermark: extension.Watermark | None = None
     """How far it is, for a transport that looks itself."""
 
     def __init__(self) -> None:
@@ -62,8 +62,8 @@ class HeldJournal:
         if self.failure is not None:
             raise self.failure
         self.submitted.append((list(entries), done or (lambda failure: None)))
-        if self.gate is not None:
-            self.gate.submit()
+        if self.watermark is not None:
+            self.watermark.submit()
 
     def sync(self, count: int | None = None) -> None:
         """The next `count` submissions (all, by default) are on disk."""
@@ -71,16 +71,16 @@ class HeldJournal:
         for _, done in self.submitted[self.synced : upto]:
             done(None)
         self.synced = upto
-        if self.gate is not None:
-            self.gate.reach(upto)
+        if self.watermark is not None:
+            self.watermark.reach(upto)
 
     def fail(self) -> None:
         """The disk is broken."""
         self.failure = errors.JournalStopped("the store can no longer write to its write-ahead log", why="a test")
         for _, done in self.submitted[self.synced :]:
             done(self.failure)
-        if self.gate is not None:
-            self.gate.fail("a test")
+        if self.watermark is not None:
+            self.watermark.fail("a test")
 
     def waited(self, op: Op, counts: Sequence[int], seconds: float) -> None:
         """Nobody counts."""

@@ -12,7 +12,7 @@ use super::hpack::Decoder;
 use super::session::Session;
 use super::sessions::Sessions;
 use crate::fuzz::{self, Chance};
-use crate::journal::gate::Gate;
+use crate::journal::watermark::Watermark;
 use crate::wire::calls::{Answer, Request};
 use crate::wire::connection::{Connection, ListenerServices};
 use crate::wire::delivery::Delivery;
@@ -68,7 +68,7 @@ pub(in crate::wire) fn shared(streams: u32) -> Arc<Shared> {
             options,
             Methods::new(methods),
             Header::new(1, 2, 3),
-            Arc::new(Gate::default()),
+            Arc::new(Watermark::default()),
         )
         .unwrap(),
     )

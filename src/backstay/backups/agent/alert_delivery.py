@@ -27,7 +27,7 @@ from backstay.runtime.clock import SystemClock
 from backstay.runtime.workers import ThreadedWorkers
 from backstay.telemetry.redaction import MASK
 
-PATIENCE_SECONDS = 20.0
+WAIT_SECONDS = 20.0
 """How long a receiver may take in all."""
 _SENDMAIL_PATH = "/usr/sbin:/usr/lib:/usr/bin"
 _SHORTEST_MASKED = 6
@@ -48,9 +48,9 @@ def send(receiver: Receiver, message: Message, environment: Mapping[str, str]) -
 
 def _deliver_with_timeout(receiver: Receiver, deliver: Callable[[], None]) -> None:
     """The timeout of a socket is not enough: it begins again with each byte that a slow server sends."""
-    (problem,) = ThreadedWorkers().work({"alert": deliver}, PATIENCE_SECONDS).values()
+    (problem,) = ThreadedWorkers().work({"alert": deliver}, WAIT_SECONDS).values()
     if isinstance(problem, errors.CopyLate):
-        raise _unsent_error(receiver, f"the request timed out after {PATIENCE_SECONDS:g} seconds")
+        raise _unsent_error(receiver, f"the request timed out after {WAIT_SECONDS:g} seconds")
     if problem is not None:
         raise problem
 
@@ -81,11 +81,11 @@ def _run(command: list[str], text: str, message: Message, environment: Mapping[s
             capture_output=True,
             text=True,
             errors="replace",
-            timeout=PATIENCE_SECONDS,
+            timeout=WAIT_SECONDS,
             check=False,
         )
     except subprocess.TimeoutExpired:  # its text has the arguments, which may contain a token
-        raise _unsent_error(receiver, f"the command timed out after {PATIENCE_SECONDS:g} seconds") from None
+        raise _unsent_error(receiver, f"the command timed out after {WAIT_SECONDS:g} seconds") from None
     except OSError as problem:
         raise _unsent_error(receiver, problem.strerror or type(problem).__name__) from problem
     if done.returncode:
@@ -148,8 +148,8 @@ def _send_smtp(receiver: Receiver, mail: EmailMessage, server: str, environment:
 
 def _connect(host: str, port: int) -> smtplib.SMTP:
     if port == _TLS_PORT:
-        return smtplib.SMTP_SSL(host, port, timeout=PATIENCE_SECONDS, context=client_context())
-    return smtplib.SMTP(host, port, timeout=PATIENCE_SECONDS)
+        return smtplib.SMTP_SSL(host, port, timeout=WAIT_SECONDS, context=client_context())
+    return smtplib.SMTP(host, port, timeout=WAIT_SECONDS)
 
 
 def _unsent_error(receiver: Receiver, why: str) -> errors.BackstayError:

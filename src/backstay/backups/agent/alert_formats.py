@@ -78,18 +78,18 @@ def chat_body(host: str, message: Message) -> dict[str, object]:
     Google Chat refuses unknown fields. A workflow of Teams accepts everything, and shows only cards. Slack reads `<` and `&` as
     the beginning of markup.
     """
-    said = f"{message.subject}\n{message.text}"
+    reported = f"{message.subject}\n{message.text}"
     if host == "chat.googleapis.com":
-        return {"text": said}
+        return {"text": reported}
     if _TEAMS.search(host):
         lines = [
-            {"type": "TextBlock", "text": line, "wrap": True} for line in said[:_LONGEST_CARD].splitlines() if line
+            {"type": "TextBlock", "text": line, "wrap": True} for line in reported[:_LONGEST_CARD].splitlines() if line
         ]
         card = {"type": "AdaptiveCard", "version": "1.4", "body": lines}
         kind = "application/vnd.microsoft.card.adaptive"
         return {"type": "message", "attachments": [{"contentType": kind, "contentUrl": None, "content": card}]}
-    text = html.escape(said, quote=False) if host == "hooks.slack.com" else said
-    return {"text": text, "content": said[:_LONGEST_CHAT], "cluster": message.cluster, "state": message.state}
+    text = html.escape(reported, quote=False) if host == "hooks.slack.com" else reported
+    return {"text": text, "content": reported[:_LONGEST_CHAT], "cluster": message.cluster, "state": message.state}
 
 
 def _alert(message: Message, now: datetime) -> dict[str, object]:

@@ -19,7 +19,7 @@ from backstay import errors
 from backstay.backups.agent.alert_receivers import Receiver, Service
 from backstay.backups.agent.destination import NO_DRILL_CODES
 from backstay.backups.agent.etcd_health import ABSENCES, EtcdHealth
-from backstay.backups.agent.problems import Problem, Trouble
+from backstay.backups.agent.problems import Problem, ProblemSet
 from backstay.durable import Disk
 from backstay.durable.notes import read_note, write_note
 from backstay.durable.state_directory import ClusterDirectory, StateDirectory
@@ -47,7 +47,7 @@ class Topic:
     failing: str
     ok: str
     ok_text: str
-    patience: timedelta = timedelta(0)
+    grace_period: timedelta = timedelta(0)
     left_to_others: timedelta = timedelta(0)
     """For how long this host does not repeat the alert of another host. That is limited, because the other one may lie."""
 
@@ -106,14 +106,14 @@ STALLED_ARCHIVE = replace(
     ARCHIVE,
     name="BackstayArchiveStalled",
     failing="Continuous archiving for {} has stalled",
-    patience=timedelta(minutes=10),
+    grace_period=timedelta(minutes=10),
 )
 _UNSAVED_CHANGES = replace(
     STALLED_ARCHIVE,
     failing="etcd changes in {} are not being archived",
     ok="etcd changes in {} are being archived again",
     ok_text="Resolved on {}: etcd changes are being archived to at least one repository again.\n",
-    patience=timedelta(0),
+    grace_period=timedelta(0),
     left_to_others=REMIND_AFTER,
 )
 """Takes the place of `STALLED_ARCHIVE` for the archive of a timer. Its finding has waited for an hour already."""
@@ -162,7 +162,7 @@ class LastAlert:
 
     codes: tuple[str, ...] = ()
     time: datetime | None = None
-    present: Trouble = field(default_factory=Trouble)
+    present: ProblemSet = field(default_factory=ProblemSet)
     since: datetime | None = None
     checked: datetime | None = None
     is_sent_elsewhere: bool = False
@@ -171,35 +171,35 @@ class LastAlert:
 
 def due_message(
     cluster: str,
-    trouble: Trouble,
+    problem_set: ProblemSet,
     last: LastAlert,
     now: datetime,
     topic: Topic = BACKUPS,
     remind_after: timedelta = REMIND_AFTER,
 ) -> Message | None:
     """The message about the present `trouble` that is due now, if any."""
-    if not trouble.codes:
-        return _last_message(cluster, trouble, topic) if last.codes else None
-    is_known = set(trouble.codes) == set(last.codes)
+    if not problem_set.codes:
+        return _last_message(cluster, problem_set, topic) if last.codes else None
+    is_known = set(problem_set.codes) == set(last.codes)
     if is_known and last.time is not None and timedelta(0) <= now - last.time < remind_after:
         return None
-    look = f"To check all repositories, run: {suggest(OWN, 'backstay status --cluster {}', cluster)}"
+    advice_line = f"To check all repositories, run: {suggest(OWN, 'backstay status --cluster {}', cluster)}"
     if topic is ETCD:
-        look = f"To diagnose the problem, run this on an etcd host: {suggest(OWN, 'sudo backstay doctor')}"
+        advice_line = f"To diagnose the problem, run this on an etcd host: {suggest(OWN, 'sudo backstay doctor')}"
     where = f"Still unresolved on {socket.gethostname()}:" if is_known else f"On {socket.gethostname()}:"
-    texts = {problem.event or problem: str(problem) for problem in trouble.problems}
-    text = "\n".join([where, *texts.values(), "", look, ""])
+    texts = {problem.event or problem: str(problem) for problem in problem_set.problems}
+    text = "\n".join([where, *texts.values(), "", advice_line, ""])
     return Message(cluster=cluster, state="failing", subject=topic.failing.format(cluster), text=text, name=topic.name)
 
 
-def _last_message(cluster: str, trouble: Trouble, topic: Topic) -> Message:
+def _last_message(cluster: str, problem_set: ProblemSet, topic: Topic) -> Message:
     """The message with which an alert ends."""
     subject = topic.ok
     text = topic.ok_text.format(socket.gethostname())
-    if trouble.is_switched_off:
+    if problem_set.is_switched_off:
         subject = _SWITCHED_OFF
         text = f"backstay no longer reports this problem on {socket.gethostname()} because backstay.toml has changed.\n"
-    text += "".join(f"{remark}\n" for remark in trouble.remarks)
+    text += "".join(f"{remark}\n" for remark in problem_set.remarks)
     return Message(cluster=cluster, state="ok", subject=subject.format(cluster), text=text, name=topic.name)
 
 
@@ -231,7 +231,7 @@ def sent_alerts(state: Path, cluster: str) -> list[str]:
     return [f"{topic.name} {code}" for topic in TOPICS for code in read_alert(alert_file(state, cluster, topic)).codes]
 
 
-def has_trouble(state: Path, cluster: str) -> bool:
+def has_open_problem(state: Path, cluster: str) -> bool:
     """Whether the last message of any topic of a cluster was about a trouble."""
     return any(read_alert(file).codes for file in _alert_files(StateDirectory(state).cluster(cluster)))
 
@@ -263,16 +263,16 @@ class Alarm:
         """The stored state."""
         return read_alert(self._file)
 
-    def note(self, trouble: Trouble, now: datetime, sent_elsewhere: Collection[str] = ()) -> LastAlert:
+    def note(self, problem_set: ProblemSet, now: datetime, sent_elsewhere: Collection[str] = ()) -> LastAlert:
         """Remember `trouble` for the next `tell`. Returns the new state, even if it cannot be stored."""
         before = self.last
-        present = trouble.after(before.present)
+        present = problem_set.after(before.present)
         since = (min(before.since or now, now)) if present.codes else None
         state = replace(
             before,
             present=present,
             since=since,
-            checked=now if self._topic.patience or self._topic is ETCD else None,
+            checked=now if self._topic.grace_period or self._topic is ETCD else None,
             is_sent_elsewhere=since is not None
             and all(f"{self._topic.name} {code}" in sent_elsewhere for code in present.codes),
         )
@@ -281,9 +281,9 @@ class Alarm:
                 self._store(state)
         return state
 
-    def tell(
+    def send(
         self,
-        trouble: Trouble | None,
+        problem_set: ProblemSet | None,
         now: datetime,
         environment: Mapping[str, str],
         *,
@@ -296,7 +296,7 @@ class Alarm:
         `is_alone` is false if another cluster with the same receiver has a trouble. `is_silenced` is asked only if a silence would
         change the message. Raises `AlertUnsent`; then the next call tries again.
         """
-        state = self.last if trouble is None else self.note(trouble, now, sent_elsewhere)
+        state = self.last if problem_set is None else self.note(problem_set, now, sent_elsewhere)
         topic = _topic_for(state, self._topic)
         if self._receiver is None or _is_left_to_others(state, topic, self._receiver, now):
             return False
@@ -304,10 +304,10 @@ class Alarm:
         if self._receiver.service is Service.ALERTMANAGER:
             remind_after = _REPEAT_TO_ALERTMANAGER
         message = due_message(self._cluster, state.present, state, now, topic, remind_after)
-        is_early = state.since is not None and (state.checked or now) - state.since < topic.patience
+        is_early = state.since is not None and (state.checked or now) - state.since < topic.grace_period
         if message is None or (is_early and not state.codes):
             return False
-        alerted: Trouble | None = state.present
+        alerted: ProblemSet | None = state.present
         allowed = self._during_silence(state)
         if allowed != alerted and is_silenced():
             alerted = allowed
@@ -322,7 +322,7 @@ class Alarm:
         self._store(replace(state, codes=alerted.codes, time=now))
         return True
 
-    def _during_silence(self, state: LastAlert) -> Trouble | None:
+    def _during_silence(self, state: LastAlert) -> ProblemSet | None:
         etcd = read_alert(ClusterDirectory(self._file.parent).etcd_alert).present
         has_outage = any(problem.code in ABSENCES for problem in (*etcd.problems, *etcd.pending))
         repeats = self._receiver is not None and self._receiver.service is Service.ALERTMANAGER
@@ -342,12 +342,12 @@ class Alarm:
 
 def _topic_for(state: LastAlert, topic: Topic) -> Topic:
     """`topic`, with a title that claims no more than the present trouble shows."""
-    trouble = state.present
-    if trouble.is_suspicion:
+    problem_set = state.present
+    if problem_set.is_suspicion:
         return _KEYS_GONE
-    if topic is STALLED_ARCHIVE and CHANGES_UNSAVED.code in (trouble.codes or state.codes):
+    if topic is STALLED_ARCHIVE and CHANGES_UNSAVED.code in (problem_set.codes or state.codes):
         return _UNSAVED_CHANGES
-    if topic in (CHECKS, MAINTENANCE) and {problem.code for problem in trouble.problems} <= NO_DRILL_CODES:
+    if topic in (CHECKS, MAINTENANCE) and {problem.code for problem in problem_set.problems} <= NO_DRILL_CODES:
         return replace(topic, failing="The restore test for {} could not be run")
     return topic
 
@@ -371,7 +371,7 @@ def read_alert(file: Path) -> LastAlert:
         return LastAlert(
             codes=codes,
             time=time,
-            present=replace(Trouble.of(problems), pending=tuple(map(_decode_problem, stored.get("pending", ())))),
+            present=replace(ProblemSet.of(problems), pending=tuple(map(_decode_problem, stored.get("pending", ())))),
             since=since,
             checked=checked,
             is_sent_elsewhere=bool(stored.get("sent_elsewhere")),

@@ -35,7 +35,7 @@ lazy from backstay.repository.lineage.point_states import as_stored
 
 _PAUSE = timedelta(minutes=30)
 """The time between two checks of a repository, unless it is a directory that each run uses for the change archive anyway."""
-_PATIENCE_SECONDS = 20.0
+_WAIT_SECONDS = 20.0
 _MOST_FILES = 16
 """How many of a backup's files are looked for. Cleanup jobs tend to delete the largest files, so those are chosen."""
 
@@ -73,7 +73,7 @@ class CorruptionWatch:
         before = {copy.name: checks.get(copy.name, _Check(time=now, on_host="")) for copy in due}
         jobs = {copy.name: partial(_check, copy, before[copy.name], memory.of(copy.name), now) for copy in due}
         states = {}
-        for name, result in ThreadedWorkers().work(jobs, _PATIENCE_SECONDS).items():
+        for name, result in ThreadedWorkers().work(jobs, _WAIT_SECONDS).items():
             if isinstance(result, errors.BackstayError):
                 checks[name] = replace(before[name], time=now, on_host=on_host, has_failed=True)
                 continue

@@ -6,7 +6,7 @@ The lists are closed, so that a new kind of problem is alerted during a silence.
 from collections.abc import Collection
 from dataclasses import replace
 
-from backstay.backups.agent.problems import Problem, Trouble
+from backstay.backups.agent.problems import Problem, ProblemSet
 
 UNAVAILABILITY = frozenset(
     {
@@ -35,16 +35,18 @@ def is_deferrable(problem: Problem, *, has_outage: bool) -> bool:
     return problem.code in UNAVAILABILITY or (has_outage and problem.code in CONSEQUENCES)
 
 
-def during_silence(trouble: Trouble, sent: Collection[str], *, has_outage: bool, repeats: bool) -> Trouble | None:
+def during_silence(
+    problem_set: ProblemSet, sent: Collection[str], *, has_outage: bool, repeats: bool
+) -> ProblemSet | None:
     """Return the part of `trouble` to alert during a silence, or None if no message may be sent.
 
     A silence resolves no alert, so the problems whose keys were `sent` before it stay. Their reminders are deferred, unless the
     receiver would resolve an alert that nobody `repeats`.
     """
-    deferrable = [problem for problem in trouble.problems if is_deferrable(problem, has_outage=has_outage)]
+    deferrable = [problem for problem in problem_set.problems if is_deferrable(problem, has_outage=has_outage)]
     if not deferrable:
-        return trouble
-    kept = tuple(problem for problem in trouble.problems if problem not in deferrable or problem.key in sent)
-    if not kept or (len(deferrable) == len(trouble.problems) and not repeats):
+        return problem_set
+    kept = tuple(problem for problem in problem_set.problems if problem not in deferrable or problem.key in sent)
+    if not kept or (len(deferrable) == len(problem_set.problems) and not repeats):
         return None
-    return replace(trouble, problems=kept)
+    return replace(problem_set, problems=kept)

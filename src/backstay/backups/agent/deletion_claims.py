@@ -8,7 +8,7 @@ from backstay.repository.notes.note import writer
 from backstay.repository.notes.turns import TurnNotes
 
 
-def claim_extra_backup(copy: RepositoryCopy, after: datetime, now: datetime, patience: timedelta) -> str:
+def claim_extra_backup(copy: RepositoryCopy, after: datetime, now: datetime, max_wait: timedelta) -> str:
     """Claim the extra backup that follows the one of the time `after`. Returns the other host that works on it, if any."""
     with copy.opened() as repository:
         hosts = len(repository.trust.writers)
@@ -17,7 +17,7 @@ def claim_extra_backup(copy: RepositoryCopy, after: datetime, now: datetime, pat
             earlier = TurnNotes(repository, copy.cluster).claim("extra", after, number, now, key)
             if earlier is None or earlier.host == writer(repository, key.public):
                 break
-            if abs(now - earlier.time) < patience:
+            if abs(now - earlier.time) < max_wait:
                 return earlier.host
     return ""
 

@@ -21,7 +21,7 @@ from backstay.backups.agent.destination import ExtraBackup, Stored
 from backstay.backups.agent.objectives import Promised
 from backstay.backups.agent.repository_destination import OpenRepositoryCopy, RepositoryCopy
 from backstay.backups.agent.scheduler import CopyOutcome
-from backstay.backups.deletions.look import DeletionWatch
+from backstay.backups.deletions.scanner import DeletionWatch
 from backstay.policy.retention.policy import DAY, EXTRA_KEPT
 from backstay.repository import object_names
 from backstay.repository.lineage.catalogue import read_catalogue, readable_facts
@@ -45,9 +45,9 @@ type _OpenSource = Callable[[], AbstractContextManager[ReadCluster]]
 
 _log = logging.getLogger(__name__)
 
-_PATIENCE = timedelta(seconds=100)
+_MAX_WAIT = timedelta(seconds=100)
 """How long a host waits for another one, or for the archive. With a look every two minutes, etcd then still has the history."""
-_SAME_LOOK = timedelta(seconds=10)
+_SAME_RUN_WINDOW = timedelta(seconds=10)
 """The timers of all hosts start together. A backup that began so soon after this host's look has read the same history."""
 _MOST_ATTEMPTS = 3
 
@@ -154,7 +154,7 @@ class ExtraBackups:
     def _is_left_to_archive(self) -> bool:
         """Whether the next run is early enough to look into the archive again."""
         now = self.clock.now()
-        is_early = (one.saved is None and abs(now - as_time(one.noticed)) < _PATIENCE for one in self._waiting)
+        is_early = (one.saved is None and abs(now - as_time(one.noticed)) < _MAX_WAIT for one in self._waiting)
         return self.is_archiving and all(is_early)
 
     def _ask_copies(self) -> Mapping[str, list[ExtraBackup] | errors.BackstayError]:
@@ -178,7 +178,7 @@ class ExtraBackups:
         midnight = now.replace(hour=0, minute=0, second=0, microsecond=0)
         for copy in (copy for copy in self._repositories if copy.name in found):
             after = max([midnight, *(backup.time for backup in found[copy.name])])
-            claim = partial(claim_extra_backup, after=after, now=now, patience=_PATIENCE)
+            claim = partial(claim_extra_backup, after=after, now=now, max_wait=_MAX_WAIT)
             if host := self._ask_repository(copy, claim):
                 _log.info("%s is taking the extra backup", host)
                 return True
@@ -266,7 +266,7 @@ def _has_state(deletion: Deletion, backup: ExtraBackup) -> bool:
         deletion.restored or deletion.massive_at or deletion.revision + 1
     ):
         return False
-    return not deletion.is_compacted or backup.time < as_time(deletion.noticed) + _SAME_LOOK
+    return not deletion.is_compacted or backup.time < as_time(deletion.noticed) + _SAME_RUN_WINDOW
 
 
 def _outcome_of(name: str, result: object) -> CopyOutcome:

@@ -10,7 +10,7 @@ from backstay.findings.backup_contents import BACKUP_DIVERGED
 
 
 def assessment_findings(
-    cluster: str, states: Sequence[CopyState], reports: Mapping[str, AssessmentReport], told: Sequence[Finding]
+    cluster: str, states: Sequence[CopyState], reports: Mapping[str, AssessmentReport], reported: Sequence[Finding]
 ) -> list[Finding]:
     """Each warning once for all copies, unless it is `told` already."""
     found = {
@@ -18,7 +18,7 @@ def assessment_findings(
         for state in states
         for finding in warnings_about(cluster, state.assessment, reports.get(state.last_written))
     }
-    known = {(finding.code, finding.subject) for finding in told}
+    known = {(finding.code, finding.subject) for finding in reported}
     return [finding for key, finding in found.items() if key not in known]
 
 

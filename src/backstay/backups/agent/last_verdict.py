@@ -7,13 +7,13 @@ from datetime import datetime
 from pathlib import Path
 
 from backstay import errors
-from backstay.backups.agent.objectives import RECHECK_TROUBLE, Promised, report_lifetime
+from backstay.backups.agent.objectives import PROBLEM_RECHECK_INTERVAL, Promised, report_lifetime
 from backstay.backups.agent.status import ClusterStatus
 from backstay.durable import Disk
 from backstay.durable.notes import read_note, write_note
 from backstay.durable.state_directory import StateDirectory
 from backstay.repository.document_fields import Fields, time_text
-from backstay.repository.record.entries import OK, Entry, Kind, Promise, RecordedTrouble, decode_entry, encode_entry
+from backstay.repository.record.entries import OK, Entry, Kind, Promise, RecordedProblem, decode_entry, encode_entry
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -31,25 +31,27 @@ def is_outdated(last: LastVerdict | None, basis: str, promised: Promised, now: d
     """Whether a run without work has to ask the repositories."""
     if last is None or last.basis != basis or last.time > now:
         return True
-    return now - last.time >= (min(RECHECK_TROUBLE, promised.check_every) if last.troubles else promised.check_every)
+    return now - last.time >= (
+        min(PROBLEM_RECHECK_INTERVAL, promised.check_every) if last.troubles else promised.check_every
+    )
 
 
 def entry_of(status: ClusterStatus, promise: Promise, *, is_outage: bool = False) -> Entry:
     """The verdict for the record. It leaves out what other hosts have recorded, which would otherwise echo for ever."""
-    troubles = []
-    for finding in status.troubles:
+    problems = []
+    for finding in status.problems:
         cause = status.causes.get(finding)
         if cause is None or not cause.host:
             repository = status.repository_of(finding)
-            troubles.append(
-                RecordedTrouble(code=finding.code, repository=repository, cause=cause.code if cause else "")
+            problems.append(
+                RecordedProblem(code=finding.code, repository=repository, cause=cause.code if cause else "")
             )
     return Entry(
         kind=Kind.VERDICT,
         time=status.now,
-        result=troubles[0].code if troubles else OK,
+        result=problems[0].code if problems else OK,
         promise=promise,
-        troubles=tuple(dict.fromkeys(troubles)),
+        troubles=tuple(dict.fromkeys(problems)),
         outage=is_outage,
         auth_changed=None if status.auth_change is None else status.auth_change.noticed,
         auth_saved=None if status.auth_change is None else status.auth_change.saved_until,
@@ -68,8 +70,8 @@ def is_news(entry: Entry, recorded: Entry) -> bool:
     if entry.auth_changed not in (None, recorded.auth_changed):
         return True
     lifetime = report_lifetime(entry.promise.rpo)
-    if entry.outage or any(trouble.cause for trouble in entry.troubles):
-        return abs(entry.time - recorded.time) >= (lifetime - 2 * RECHECK_TROUBLE) / 2
+    if entry.outage or any(problem.cause for problem in entry.troubles):
+        return abs(entry.time - recorded.time) >= (lifetime - 2 * PROBLEM_RECHECK_INTERVAL) / 2
     return entry.time.date() != recorded.time.date()
 
 

@@ -140,7 +140,7 @@ ARCHIVE_HOLES = Metric(
     "Number of times that continuous archiving to the repository missed changes and had to restart from a new backup.",
     _COPY,
 )
-TROUBLE = Metric(
+PROBLEM = Metric(
     "backstay_trouble",
     "Set to 1 for each problem that `backstay status` reports. The `code` label identifies the problem. If a problem "
     "was caused by an error, that error has its own series in this metric.",
@@ -149,7 +149,7 @@ TROUBLE = Metric(
 ETCD_CHECKED = Metric(
     "backstay_etcd_checked_timestamp_seconds", "Time of the last etcd health check by `backstay run`.", _CLUSTER
 )
-ETCD_TROUBLE = Metric(
+ETCD_PROBLEM = Metric(
     "backstay_etcd_trouble", "Set to 1 for each etcd health problem, such as low disk space.", ("cluster", "code")
 )
 SILENCE_END = Metric(
@@ -185,9 +185,9 @@ METRICS = (
     ARCHIVED,
     ARCHIVE_WAITING,
     ARCHIVE_HOLES,
-    TROUBLE,
+    PROBLEM,
     ETCD_CHECKED,
-    ETCD_TROUBLE,
+    ETCD_PROBLEM,
     SILENCE_END,
     SILENCE_SET,
 )
@@ -245,25 +245,25 @@ def samples(
         yield Sample(MAINTAINED, cluster, memory.maintained.timestamp())
 
 
-def trouble_labels(status: ClusterStatus) -> list[tuple[str, str]]:
+def problem_labels(status: ClusterStatus) -> list[tuple[str, str]]:
     """The repository and the code of each trouble of the verdict, and of each error or finding behind one."""
     labels = []
-    for finding in status.troubles:
+    for finding in status.problems:
         cause = status.causes.get(finding)
         labels += [(status.repository_of(finding), code) for code in (finding.code, *([cause.code] if cause else ()))]
     return list(dict.fromkeys(labels))
 
 
-def trouble_samples(cluster: str, labels: Iterable[tuple[str, str]]) -> list[Sample]:
+def problem_samples(cluster: str, labels: Iterable[tuple[str, str]]) -> list[Sample]:
     """One sample for each repository and code."""
-    return [Sample(TROUBLE, (cluster, copy, code), 1.0) for copy, code in dict.fromkeys(labels)]
+    return [Sample(PROBLEM, (cluster, copy, code), 1.0) for copy, code in dict.fromkeys(labels)]
 
 
 def etcd_samples(cluster: str, health: EtcdHealth | None) -> Iterator[Sample]:
     """The samples about etcd itself; none if this host does not watch it."""
     if health is not None:
         yield Sample(ETCD_CHECKED, (cluster,), health.checked.timestamp())
-        yield from (Sample(ETCD_TROUBLE, (cluster, problem.code), 1.0) for problem in health.problems)
+        yield from (Sample(ETCD_PROBLEM, (cluster, problem.code), 1.0) for problem in health.problems)
 
 
 def silence_samples(cluster: str, silence: Silence | None) -> list[Sample]:
@@ -301,7 +301,7 @@ def _status_samples(status: ClusterStatus) -> Iterator[Sample]:
             yield Sample(POINTS, labels, float(state.points))
         if state.archived is not None:
             yield Sample(ARCHIVED, labels, state.archived.timestamp())
-    yield from trouble_samples(status.cluster, trouble_labels(status))
+    yield from problem_samples(status.cluster, problem_labels(status))
     yield from etcd_samples(status.cluster, status.etcd)
     yield from silence_samples(status.cluster, status.silence)
 

@@ -18,16 +18,16 @@ REBUILD_EVERY = timedelta(hours=24)
 OVERDUE_AFTER = 3
 """Drills and deletions are overdue after so many times `rebuild_every`."""
 VERIFIED_WITHIN = timedelta(days=30)
-LONGEST_PATIENCE = timedelta(hours=1)
-LEAST_PATIENCE = timedelta(seconds=10)
+MAX_WAIT = timedelta(hours=1)
+MIN_WAIT = timedelta(seconds=10)
 LEAST_REACH = timedelta(seconds=5)
-RECHECK_TROUBLE = timedelta(minutes=10)
+PROBLEM_RECHECK_INTERVAL = timedelta(minutes=10)
 """While the backups have a trouble, `run` checks this often whether it has ended."""
 
 
 def report_lifetime(rpo: timedelta) -> timedelta:
     """How long the troubles count that another host has recorded. A host that is still there renews them sooner."""
-    return min(rpo, timedelta(days=1)) + 2 * RECHECK_TROUBLE
+    return min(rpo, timedelta(days=1)) + 2 * PROBLEM_RECHECK_INTERVAL
 
 
 @dataclass(frozen=True, slots=True)
@@ -109,7 +109,7 @@ class Promised:
     @property
     def copy_timeout(self) -> timedelta:
         """How long a run waits for its slowest copy. The run must end before the next one is due."""
-        return max(min(self.rpo / 2, LONGEST_PATIENCE), LEAST_PATIENCE)
+        return max(min(self.rpo / 2, MAX_WAIT), MIN_WAIT)
 
 
 def promised(

@@ -42,7 +42,7 @@ lazy from backstay.durable.nameless_file import NamelessFile
 lazy from backstay.history.holds import warnings_among
 lazy from backstay.snapshot.members import members_of
 
-_LOOKED_AT = 100
+_MAX_SCANNED = 100
 """How many records are read at most to find a recent backup of another host."""
 
 
@@ -90,7 +90,7 @@ class OpenPlainCopy:
             return None
         if own := self._remembered():
             self._cluster = replace(self._cluster, cluster=origin_at(self._destination, own[-1].name).cluster)
-        for name, saved, whose in self._recorded_backups(now, _LOOKED_AT):
+        for name, saved, whose in self._recorded_backups(now, _MAX_SCANNED):
             if whose is Whose.OWN and counts_for_schedule(self._destination, name):
                 return saved
         return None

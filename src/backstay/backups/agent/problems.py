@@ -51,7 +51,7 @@ class Problem:
 
 
 @dataclass(frozen=True, slots=True)
-class Trouble:
+class ProblemSet:
     """The problems of one topic; none if all is well. Nothing is known about the copies in `unchecked`."""
 
     problems: tuple[Problem, ...] = ()
@@ -64,7 +64,7 @@ class Trouble:
     """Whether it has no problems only because a person has changed backstay.toml. Its end then proves nothing."""
 
     @classmethod
-    def of(cls, problems: Iterable[Problem], unchecked: Iterable[str] = ()) -> Trouble:
+    def of(cls, problems: Iterable[Problem], unchecked: Iterable[str] = ()) -> ProblemSet:
         """The trouble with these problems, sorted by their keys."""
         return cls(tuple(sorted(dict.fromkeys(problems), key=lambda problem: problem.key)), tuple(unchecked))
 
@@ -78,7 +78,7 @@ class Trouble:
         """Whether all problems are only that many keys are gone."""
         return bool(self.problems) and all(problem.suspected for problem in self.problems)
 
-    def after(self, before: Trouble) -> Trouble:
+    def after(self, before: ProblemSet) -> ProblemSet:
         """This trouble, and the earlier problems of the copies that nobody has checked since."""
         earlier = (problem for problem in before.problems if problem.copy in self.unchecked)
-        return replace(self, problems=Trouble.of((*self.problems, *earlier)).problems, unchecked=())
+        return replace(self, problems=ProblemSet.of((*self.problems, *earlier)).problems, unchecked=())

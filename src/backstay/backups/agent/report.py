@@ -61,7 +61,7 @@ class EventKind(Enum):
     BREAK = "break"
     RECOVERY = "recovery"
     WRITE_OFF = "write-off"
-    TROUBLE = "trouble"
+    PROBLEM = "trouble"
     NEW_PROMISE = "new-promise"
 
 
@@ -136,7 +136,7 @@ class Report:
     @property
     def sort_key(self) -> tuple[object, ...]:
         """Puts the worst cluster first: by its present troubles, and then by its past."""
-        present = self.status.sort_key if self.status.troubles else ()
+        present = self.status.sort_key if self.status.problems else ()
         gaps = len(self.of_kind(EventKind.GAP))
         return not present, present, -gaps, -len(self.incidents), -self.unknown, self.status.label
 
@@ -182,7 +182,7 @@ def make_report(
         *_failed_drills(own, promises),
         *_breaks_and_recoveries(own),
         *_write_offs(own),
-        *_troubles(own),
+        *_current_problems(own),
         *(
             Event(kind=EventKind.NEW_PROMISE, begin=time, end=time, promise=changed)
             for time, changed in promises.changes[1:]
@@ -206,20 +206,20 @@ def make_report(
     )
 
 
-def with_recorded_troubles(status: ClusterStatus, checked: Entry) -> ClusterStatus:
+def with_recorded_problems(status: ClusterStatus, checked: Entry) -> ClusterStatus:
     """`status`, for which only the newest backups were read, with the troubles of the recorded verdict `checked`."""
     present = {finding.code for finding in status.findings} | {RPO_BREACHED.code, NOTHING_SAVED.code}
     kinds = catalogue()
     findings = (
         Finding(
-            code=trouble.code,
-            severity=max(kinds[trouble.code].severity, Severity.WARNING) if trouble.code in kinds else Severity.WARNING,
-            subject=trouble.repository or status.cluster,
-            evidence=f"{checked.host} reported `{trouble.code}` at {checked.time:%Y-%m-%d %H:%M} UTC",
+            code=problem.code,
+            severity=max(kinds[problem.code].severity, Severity.WARNING) if problem.code in kinds else Severity.WARNING,
+            subject=problem.repository or status.cluster,
+            evidence=f"{checked.host} reported `{problem.code}` at {checked.time:%Y-%m-%d %H:%M} UTC",
             remedy=advice("run `backstay status` to read the backups and show the details"),
         )
-        for trouble in checked.troubles
-        if trouble.code not in present
+        for problem in checked.troubles
+        if problem.code not in present
     )
     return replace(status, findings=(*status.findings, *findings))
 
@@ -383,20 +383,20 @@ def _is_same_event(group: Sequence[Entry], entry: Entry) -> bool:
     return not is_repeated and entry.time - first.time <= _ONE_EVENT
 
 
-def _troubles(entries: Sequence[Entry]) -> Iterator[Event]:
+def _current_problems(entries: Sequence[Entry]) -> Iterator[Event]:
     """Each trouble, from the first verdict of a host that has it to the first that does not, or else to the last one."""
     verdicts = sorted((entry for entry in entries if entry.kind is Kind.VERDICT), key=lambda entry: entry.host)
     for host, own in groupby(verdicts, key=lambda entry: entry.host):
         lasting: dict[tuple[str, str], Event] = {}
         for entry in own:
             present = {
-                (trouble.repository, trouble.cause or trouble.code)
-                for trouble in entry.troubles
-                if _WITH_OWN_EVENT.isdisjoint((trouble.code, trouble.cause))
+                (problem.repository, problem.cause or problem.code)
+                for problem in entry.troubles
+                if _WITH_OWN_EVENT.isdisjoint((problem.code, problem.cause))
             }
             for repository, code in sorted(present - lasting.keys()):
                 lasting[repository, code] = Event(
-                    kind=EventKind.TROUBLE,
+                    kind=EventKind.PROBLEM,
                     begin=entry.time,
                     end=entry.time,
                     repositories=(repository,) if repository else (),

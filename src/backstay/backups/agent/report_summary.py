@@ -10,8 +10,8 @@ from typing import NamedTuple
 from backstay import errors
 from backstay.backups.agent.audit import COVERAGE, HOST, KEY_CHANGE, Action
 from backstay.backups.agent.report import Event, EventKind, Report
-from backstay.backups.agent.status_summary import headline_of, retirement_text, summary, trouble_phrase
-from backstay.backups.agent.troubles import INTERRUPTED
+from backstay.backups.agent.run_problems import INTERRUPTED
+from backstay.backups.agent.status_summary import headline_of, problem_phrase, retirement_text, summary
 from backstay.findings.backups import (
     DELETION_OVERDUE,
     DRILL_OVERDUE,
@@ -42,7 +42,7 @@ _NOUNS = {
     EventKind.SLOW_DRILL: ("slow drill", "slow drills"),
     EventKind.WRITE_OFF: ("lost backup", "lost backups"),
     EventKind.FAILED_BACKUP: ("failed attempt", "failed attempts"),
-    EventKind.TROUBLE: ("other problem", "other problems"),
+    EventKind.PROBLEM: ("other problem", "other problems"),
 }
 _SUSPICIONS = ("mass deletion", "mass deletions")
 _COUNTED = (EventKind.FAILED_DRILL, EventKind.SLOW_DRILL, EventKind.FAILED_BACKUP, EventKind.WRITE_OFF)
@@ -53,7 +53,7 @@ _RECOVERIES = {
 }
 
 
-class Outcome(Enum):
+class ObjectiveResult(Enum):
     """Whether a promise was kept in the period."""
 
     KEPT = "kept"
@@ -68,10 +68,10 @@ class Outcome(Enum):
 
 
 _OUTCOME_TEXTS = {
-    Outcome.KEPT: "met",
-    Outcome.MISSED: "not met",
-    Outcome.PARTLY_UNKNOWN: "insufficient data",
-    Outcome.UNKNOWN: "unknown",
+    ObjectiveResult.KEPT: "met",
+    ObjectiveResult.MISSED: "not met",
+    ObjectiveResult.PARTLY_UNKNOWN: "insufficient data",
+    ObjectiveResult.UNKNOWN: "unknown",
 }
 
 
@@ -80,7 +80,7 @@ class Objective(NamedTuple):
 
     name: str
     promised: str
-    outcome: Outcome
+    outcome: ObjectiveResult
     happened: str
 
 
@@ -128,8 +128,8 @@ def present_text(report: Report) -> str:
 def overall_text(reports: Sequence[Report]) -> str:
     """The opening sentences about several clusters, without the final full stop."""
     now = headline_of([report.status for report in reports])
-    troubled = sum(bool(report.incidents) for report in reports)
-    past = f"{counted(troubled, 'cluster')} had an incident" if troubled else "No incidents were recorded"
+    failing = sum(bool(report.incidents) for report in reports)
+    past = f"{counted(failing, 'cluster')} had an incident" if failing else "No incidents were recorded"
     return f"{now}. {past} {period_text(reports[0])}"
 
 
@@ -166,14 +166,14 @@ def action_text(action: Action) -> str:
 
 def objectives(report: Report) -> list[Objective]:
     """The outcome of each promise: RPO, RTO, copies and retention."""
-    promise, troubles = report.promise, report.of_kind(EventKind.TROUBLE)
+    promise, problems = report.promise, report.of_kind(EventKind.PROBLEM)
     gaps, drills = report.of_kind(EventKind.GAP), report.of_kind(EventKind.FAILED_DRILL, EventKind.SLOW_DRILL)
     losses = [event for event in report.of_kind(EventKind.RECOVERY) if _has_lost_too_much(event, report)]
-    deletions = [event for event in troubles if _OF_RETENTION.intersection(event.results)]
+    deletions = [event for event in problems if _OF_RETENTION.intersection(event.results)]
     deletions += report.of_kind(EventKind.WRITE_OFF)
     backups = report.succeeded(Kind.BACKUP)
     is_watched = any(entry.kind is Kind.VERDICT for entry in report.entries)
-    is_undrilled = any(_OF_DRILLS.intersection(event.results) for event in troubles)
+    is_undrilled = any(_OF_DRILLS.intersection(event.results) for event in problems)
     promised = ("-",) * 4 if promise is None else _promised(promise)
     rpo = _outcome(report, [*gaps, *losses], backups)
     rto = _outcome(report, drills, report.succeeded(Kind.DRILL), is_partial=is_undrilled)
@@ -218,8 +218,8 @@ def event_text(event: Event, report: Report) -> str:
             return (
                 f"{counted(event.count, 'backup was', 'backups were')} irreparably corrupt{where} and recorded as lost"
             )
-        case EventKind.TROUBLE:
-            phrase = trouble_phrase(event.results[0], " and ".join(event.repositories) or report.status.cluster)
+        case EventKind.PROBLEM:
+            phrase = problem_phrase(event.results[0], " and ".join(event.repositories) or report.status.cluster)
             return phrase or (f"{where.lstrip()}: {reasons}" if where else reasons)
         case EventKind.NEW_PROMISE if event.promise is not None:
             return "new policy: RPO {}, RTO {}, repositories {}, retention {}".format(*_promised(event.promise))
@@ -272,13 +272,13 @@ def _promised(promise: Promise) -> tuple[str, str, str, str]:
     return span_text(promise.rpo), span_text(promise.rto), copies, promise.retention
 
 
-def _outcome(report: Report, misses: Sequence[Event], evidence: object, *, is_partial: bool = False) -> Outcome:
+def _outcome(report: Report, misses: Sequence[Event], evidence: object, *, is_partial: bool = False) -> ObjectiveResult:
     """Kept only if there is `evidence`, and if the record covers the whole period."""
     if misses:
-        return Outcome.MISSED
+        return ObjectiveResult.MISSED
     if not evidence or report.promise is None:
-        return Outcome.UNKNOWN
-    return Outcome.PARTLY_UNKNOWN if is_partial or report.unknown or report.lost else Outcome.KEPT
+        return ObjectiveResult.UNKNOWN
+    return ObjectiveResult.PARTLY_UNKNOWN if is_partial or report.unknown or report.lost else ObjectiveResult.KEPT
 
 
 def _rpo_text(report: Report, gaps: Sequence[Event]) -> str:
@@ -320,7 +320,7 @@ def _copies_text(report: Report) -> str:
 
 def _retention_text(report: Report) -> str:
     deletions = report.succeeded(Kind.DELETION)
-    refused = any(DELETION_REFUSED.code in event.results for event in report.of_kind(EventKind.TROUBLE))
+    refused = any(DELETION_REFUSED.code in event.results for event in report.of_kind(EventKind.PROBLEM))
     if not deletions:
         return "the storage rejected deletions" if refused else "no deletions recorded"
     youngest = min(entry.time - (entry.made or entry.time) for entry in deletions)

@@ -366,7 +366,7 @@ class OpenRepositoryCopy:
 
     def state(self, now: datetime) -> CopyState:
         self._state.lend_epochs(self._repository)
-        catalogue = read_catalogue(self._repository).require_sound()
+        catalogue = read_catalogue(self._repository).require_intact()
         facts = read_facts(self._repository)
         copy = self._copy
         remembered = self._state.last_backups(copy.cluster).read()

@@ -174,7 +174,7 @@ def newest_time(heads: Heads, now: datetime) -> datetime | None:
 # An agent uses this to decide whether a backup is due. The chain of older manifests is not checked here, but by verification.
 
 
-_LOOKED_AT = 1000
+_MAX_SCANNED = 1000
 """How many manifests of a lineage to read at most. The newest ones may belong to maintenance, and not to a backup."""
 
 _NO_HEAD = (*BROKEN, errors.ObjectMissing)
@@ -221,7 +221,7 @@ def _back_to_head(
     repository: Repository, lineage: str, sequences: Sequence[int], tagged: Callable[[], Collection[str]]
 ) -> Iterator[Manifest]:
     """The last maintenance commits of a lineage, newest first, and then its newest backup that is neither stale nor extra."""
-    for sequence in reversed(sequences[-_LOOKED_AT:]):
+    for sequence in reversed(sequences[-_MAX_SCANNED:]):
         try:
             manifest = read_manifest(repository, lineage, sequence, None)
         except _NO_HEAD:

@@ -19,7 +19,7 @@ from datetime import datetime, timedelta
 from backstay import errors
 from backstay.backups.agent.due import OWN_REASONS, Triggers, due_backups, plans_of, timeout_of, working_copies
 from backstay.backups.agent.journal import CopyMemory, RunMemory
-from backstay.backups.agent.objectives import LEAST_PATIENCE, Promised
+from backstay.backups.agent.objectives import MIN_WAIT, Promised
 from backstay.backups.agent.turns import DueBackup, Turns
 from backstay.errors import ExitStatus
 from backstay.errors.findings import Finding, Severity, worst
@@ -64,7 +64,7 @@ class CopyOutcome:
         return tuple(finding for part in parts if part is not None for finding in part.findings)
 
     @property
-    def has_trouble(self) -> bool:
+    def has_open_problem(self) -> bool:
         """Whether the backup has failed, or has a warning."""
         return self.failure is not None or any(finding.severity > Severity.NOTE for finding in self.findings)
 
@@ -133,7 +133,7 @@ class AgentReport:
                 return status
         if failures and len(failures) == len(self.copies):
             return failures[0].kind.exit_status
-        if any(outcome.has_trouble for outcome in self.extra):
+        if any(outcome.has_open_problem for outcome in self.extra):
             return ExitStatus.WARNINGS
         return ExitStatus.WARNINGS if statuses or severity is Severity.WARNING else ExitStatus.OK
 
@@ -269,7 +269,7 @@ class Agent[Source]:
                     for name in names
                 }
                 seconds_left = plan.timeout.total_seconds() - (self._clock.monotonic() - began)
-                results = self._workers.work(jobs, max(seconds_left, LEAST_PATIENCE.total_seconds()))
+                results = self._workers.work(jobs, max(seconds_left, MIN_WAIT.total_seconds()))
                 for name, result in results.items():
                     outcomes[name] = _outcome(name, result, saved.get(name))
         except Exception as defect:
@@ -415,8 +415,8 @@ class Agent[Source]:
 
     def _is_check_due(self, memory: CopyMemory, now: datetime) -> bool:
         if self._defers_checks:  # unless a script makes so many backups that no scheduled one is ever due
-            patience = 2 * max(self._promised.rpo, self._promised.check_every)
-            return memory.checked is not None and now - memory.checked > patience
+            max_wait = 2 * max(self._promised.rpo, self._promised.check_every)
+            return memory.checked is not None and now - memory.checked > max_wait
         # If `checked` is in the future, the clock was wrong when it was stored.
         early = timedelta(0) if self._promised.schedule is None else self._promised.check_every / _CHECKS_EARLY
         return (

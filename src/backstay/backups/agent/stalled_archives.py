@@ -6,7 +6,7 @@ from functools import partial
 from pathlib import Path
 
 from backstay import errors
-from backstay.backups.agent.problems import Problem, Trouble
+from backstay.backups.agent.problems import Problem, ProblemSet
 from backstay.backups.agent.repository_destination import RepositoryCopy
 from backstay.backups.agent.status import ARCHIVE_PAUSE
 from backstay.backups.archive.status_files import present_problems, read_reports
@@ -14,7 +14,7 @@ from backstay.findings.backups import ARCHIVE_BEHIND
 from backstay.runtime.workers import outcome
 
 
-def stalled_archives(state: Path, cluster: str, copies: Sequence[RepositoryCopy], now: datetime) -> Trouble:
+def stalled_archives(state: Path, cluster: str, copies: Sequence[RepositoryCopy], now: datetime) -> ProblemSet:
     """The archives that have received nothing for minutes. `state` is the state directory of this host.
 
     A repository is asked only if this host has no fresh report about it: another host may keep the archive.
@@ -37,7 +37,7 @@ def stalled_archives(state: Path, cluster: str, copies: Sequence[RepositoryCopy]
                 else f"the last archived change is from {end:%Y-%m-%d %H:%M} UTC"
             )
             found.append(Problem.of_finding(ARCHIVE_BEHIND.at(copy.name, since), copy.name))
-    return Trouble.of(found, unchecked)
+    return ProblemSet.of(found, unchecked)
 
 
 def _is_fresh(time: datetime | None, now: datetime) -> bool:

@@ -42,11 +42,11 @@ from backstay.findings.backups import (
     DRILL_OVERDUE,
     NOTHING_SAVED,
     POINTS_DISPUTED,
+    PROBLEM_OPEN,
     RPO_BREACHED,
     RTO_BREACHED,
     RTO_UNMEASURED,
     RUN_OR_RETIRE,
-    TROUBLE_OPEN,
     VERIFICATION_FAILED,
     VERIFICATION_OLD,
 )
@@ -147,7 +147,7 @@ class ClusterStatus:
         return f"{self.cluster} ({PurePath(self.config).name})" if self.config else self.cluster
 
     @property
-    def troubles(self) -> tuple[Finding, ...]:
+    def problems(self) -> tuple[Finding, ...]:
         """The findings that rule out OK, the most urgent first. A rebuilt machine or an unread storage may explain the others."""
 
         def urgency(finding: Finding) -> tuple[bool, bool, bool, Severity, bool, bool]:
@@ -158,15 +158,15 @@ class ClusterStatus:
             prevents_drills = self.causes.get(finding) in _WITHOUT_DRILL
             return is_loss, is_rebuilt, is_unread, finding.severity, is_news, prevents_drills
 
-        troubles = (finding for finding in self.findings if finding.severity > Severity.NOTE)
-        return tuple(sorted(troubles, key=urgency, reverse=True))
+        problems = (finding for finding in self.findings if finding.severity > Severity.NOTE)
+        return tuple(sorted(problems, key=urgency, reverse=True))
 
     @property
     def sort_key(self) -> tuple[int, int, float, str]:
         """Puts the worst cluster first. Lost data is worse than a late backup, and of two late ones the older is worse."""
         rank = _WORST_FIRST.index(self.exit_status)
         has_break = any(finding.code == HISTORY_BREAK.code for finding in self.findings)
-        newest = self.newest.timestamp() if self.troubles and self.newest is not None else 0.0
+        newest = self.newest.timestamp() if self.problems and self.newest is not None else 0.0
         return 0 if has_break and rank else min(rank, 1), rank, newest, self.label
 
     def repository_of(self, finding: Finding) -> str:
@@ -349,8 +349,8 @@ def _without_overtaken(entries: Sequence[Entry], status: ClusterStatus) -> list[
     saved = status.now - status.lost_now
     found = []
     for entry in entries:
-        troubles = tuple(trouble for trouble in entry.troubles if trouble.code != CHANGES_UNSAVED.code)
-        found.append(replace(entry, troubles=troubles, outage=False) if entry.time < saved else entry)
+        problems = tuple(problem for problem in entry.troubles if problem.code != CHANGES_UNSAVED.code)
+        found.append(replace(entry, troubles=problems, outage=False) if entry.time < saved else entry)
     return found
 
 
@@ -383,17 +383,17 @@ def _unread_findings(copies: Sequence[CopyStatus], entries: Sequence[Entry]) -> 
         return {}
     if any(copy.place.system for copy in copies):  # backstay.toml describes them, and has the promise of today
         elsewhere = {copy.name for copy in copies if copy.is_elsewhere}
-        own = [trouble for trouble in last.troubles if trouble.repository in elsewhere and not trouble.cause]
+        own = [problem for problem in last.troubles if problem.repository in elsewhere and not problem.cause]
     else:
-        own = [trouble for trouble in last.troubles if trouble.repository and trouble.code in _OF_ONE_REPOSITORY]
+        own = [problem for problem in last.troubles if problem.repository and problem.code in _OF_ONE_REPOSITORY]
     return {
-        _recorded_finding(last, trouble.repository, trouble.code): Cause(trouble.code, last.host) for trouble in own
+        _recorded_finding(last, problem.repository, problem.code): Cause(problem.code, last.host) for problem in own
     }
 
 
 def _recorded_finding(verdict: Entry, subject: str, code: str) -> Finding:
     evidence = f"{verdict.host} reported `{code}` at {verdict.time:%Y-%m-%d %H:%M} UTC"
-    return TROUBLE_OPEN.at(subject, evidence, remedy=advice("run `backstay status` on {} for details", verdict.host))
+    return PROBLEM_OPEN.at(subject, evidence, remedy=advice("run `backstay status` on {} for details", verdict.host))
 
 
 def _without_backup(cluster: str, copies: Sequence[CopyStatus]) -> list[Finding]:
@@ -441,20 +441,20 @@ def _host_findings(
     """What this host knows, and what each other host has recorded with its last verdict."""
     findings = {finding: Cause(finding.code) for finding in own}
     for problem in problems:
-        findings[TROUBLE_OPEN.at(problem.copy or cluster, problem.evidence, remedy=problem.remedy)] = Cause(
+        findings[PROBLEM_OPEN.at(problem.copy or cluster, problem.evidence, remedy=problem.remedy)] = Cause(
             problem.code
         )
     seen = {(problem.copy, problem.code) for problem in problems} | {("", finding.code) for finding in own}
     for verdict in {entry.host: entry for entry in entries if entry.kind is Kind.VERDICT}.values():
-        for trouble in verdict.troubles:
+        for problem in verdict.troubles:
             if (
-                trouble.cause
-                and trouble.code != ATTEMPT_FAILED.code
-                and (trouble.repository, trouble.cause) not in seen
+                problem.cause
+                and problem.code != ATTEMPT_FAILED.code
+                and (problem.repository, problem.cause) not in seen
             ):
-                seen.add((trouble.repository, trouble.cause))
-                finding = _recorded_finding(verdict, trouble.repository or cluster, trouble.cause)
-                findings[finding] = Cause(trouble.cause, verdict.host)
+                seen.add((problem.repository, problem.cause))
+                finding = _recorded_finding(verdict, problem.repository or cluster, problem.cause)
+                findings[finding] = Cause(problem.cause, verdict.host)
     return findings
 
 
@@ -618,12 +618,12 @@ def _rpo_findings(status: ClusterStatus) -> list[Finding]:
 def _drill_findings(status: ClusterStatus, promised: Promised) -> list[Finding]:
     found: list[Finding] = []
     rebuilt = status.rebuilt
-    patience = OVERDUE_AFTER * promised.rebuild_every
+    max_wait = OVERDUE_AFTER * promised.rebuild_every
     if rebuilt is None or rebuilt.seconds is None:
         if status.newest is not None:
             states = [copy.state for copy in status.copies if copy.state is not None]
             first = min((state.oldest for state in states if state.oldest is not None), default=None)
-            is_new = first is not None and status.now - first <= patience
+            is_new = first is not None and status.now - first <= max_wait
             unmeasured = RTO_UNMEASURED.at(
                 status.cluster, "no drill (restore test) has succeeded yet", remedy=_remedy(promised)
             )
@@ -635,7 +635,7 @@ def _drill_findings(status: ClusterStatus, promised: Promised) -> list[Finding]:
             f"{span_text(promised.rto)}"
         )
         found.append(RTO_BREACHED.at(status.cluster, evidence))
-    if rebuilt is not None and status.newest is not None and status.newest - rebuilt.time > patience + promised.every:
+    if rebuilt is not None and status.newest is not None and status.newest - rebuilt.time > max_wait + promised.every:
         evidence = f"the last drill was on {rebuilt.time:%Y-%m-%d}"
         found.append(DRILL_OVERDUE.at(status.cluster, evidence, remedy=_remedy(promised)))
     return found

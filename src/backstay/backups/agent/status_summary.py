@@ -69,13 +69,13 @@ _PHRASES = {
 
 def needs_attention(status: ClusterStatus) -> bool:
     """Whether anything is wrong with the backups, etcd or the alerts. Only the backups decide the exit status."""
-    return bool(status.troubles or beside_backups(status))
+    return bool(status.problems or beside_backups(status))
 
 
 def is_unconfirmed(status: ClusterStatus) -> bool:
     """Check whether the saved changes are old, and this machine cannot tell an idle etcd from a timer that has stopped."""
     is_reported = any(finding.code == CHANGES_UNSAVED.code for finding in status.findings)
-    return status.has_old_changes and not (is_reported or status.troubles or status.retired)
+    return status.has_old_changes and not (is_reported or status.problems or status.retired)
 
 
 def is_ok(status: ClusterStatus) -> bool:
@@ -110,9 +110,9 @@ def summary(status: ClusterStatus) -> str:
     """The most urgent trouble of the backups, or the reason why they cannot be confirmed; empty if they are OK."""
     if is_unconfirmed(status) and status.changes_saved_until is not None:
         return f"no archived changes confirmed since {moment_text(status.changes_saved_until, status.now)} UTC"
-    if not status.troubles:
+    if not status.problems:
         return ""
-    worst = status.troubles[0]
+    worst = status.problems[0]
     if event := next((event for event in status.events if worst in event.kept), None):
         return event.what(with_names=False)
     if isinstance(worst, Suspicion):
@@ -125,10 +125,10 @@ def summary(status: ClusterStatus) -> str:
         is_absent = isinstance(copy.failure, errors.RepositoryMissing | errors.StorageAbsent)
         question = f": is {copy.location} mounted?" if is_absent and copy.location.startswith("/") else ""
         return f"repository {copy.name} is unreachable{question}"
-    return trouble_phrase(worst.code, worst.subject) or worst.sentence
+    return problem_phrase(worst.code, worst.subject) or worst.sentence
 
 
-def trouble_phrase(code: str, subject: str) -> str:
+def problem_phrase(code: str, subject: str) -> str:
     """The trouble with this code in a few words; empty if only its evidence describes it."""
     return _PHRASES.get(code, "").format(subject)
 
@@ -144,15 +144,15 @@ def headline_of(statuses: Sequence[ClusterStatus]) -> str:
     return headline(sum(map(needs_attention, statuses)), len(statuses), unconfirmed)
 
 
-def headline(troubled: int, clusters: int, unconfirmed: int = 0) -> str:
+def headline(failing: int, clusters: int, unconfirmed: int = 0) -> str:
     """The first sentence about several clusters, without a full stop."""
-    if unconfirmed and troubled:
-        return f"{headline(troubled, clusters)}, and {unconfirmed} more may have unsaved changes"
+    if unconfirmed and failing:
+        return f"{headline(failing, clusters)}, and {unconfirmed} more may have unsaved changes"
     if unconfirmed:
         return f"{unconfirmed} of {clusters} clusters may have unsaved changes"
-    if not troubled:
+    if not failing:
         return f"All {clusters} clusters are OK"
-    return f"{troubled} of {clusters} clusters {plural(troubled, 'needs', 'need')} attention"
+    return f"{failing} of {clusters} clusters {plural(failing, 'needs', 'need')} attention"
 
 
 def worst_first(clusters: Sequence[ClusterStatus]) -> list[ClusterStatus]:

@@ -60,13 +60,13 @@ EVERY_SECONDS = 90.0
 _READING_SECONDS = 15.0
 _MOST_READINGS = 4
 """A longer backlog is left to the next run, because a backup may be waiting. The readings of a run share their snapshot."""
-_PATIENCE_SECONDS = 30.0
+_WAIT_SECONDS = 30.0
 _WAITING_SECONDS = 0.5
 _CLAIM_LASTS = timedelta(minutes=3)
-_MOST_LOOKS = 8
+_MAX_SAMPLES = 8
 
 
-class _Look(NamedTuple):
+class _RevisionSample(NamedTuple):
     """etcd had this revision at this time, or later."""
 
     time: datetime
@@ -106,7 +106,7 @@ class TimerArchive:
         A running backup needs the batches of the spool, to begin its own. A command `waits` for a run that is catching up.
         """
         with self._working:
-            for _ in poll(self.clock, timeout=_PATIENCE_SECONDS if waits else 0.0, interval=_WAITING_SECONDS):
+            for _ in poll(self.clock, timeout=_WAIT_SECONDS if waits else 0.0, interval=_WAITING_SECONDS):
                 before = self._reports()
                 results = self._catch_up_in_all(before, prunes=not is_backup_running)
                 reports = {name: _report_of(result, before[name]) for name, result in results.items()}
@@ -162,7 +162,7 @@ class TimerArchive:
         ended = [copy for copy in self.copies if copy.name in names and copy.name in self._ended]
         if not ended or not may_restart(tried, now):
             return ()
-        claims = self.workers.work({copy.name: partial(self._claim, copy, now) for copy in ended}, _PATIENCE_SECONDS)
+        claims = self.workers.work({copy.name: partial(self._claim, copy, now) for copy in ended}, _WAIT_SECONDS)
         copies = [copy for copy in ended if claims[copy.name] is True]
         results = outcome(lambda: self._back_up(copies, open_source, now)) if copies else {}
         if isinstance(results, errors.BackstayError):
@@ -174,9 +174,9 @@ class TimerArchive:
         self, before: Mapping[str, ArchiveReport], *, prunes: bool
     ) -> Mapping[str, ArchiveReport | errors.BackstayError]:
         self._ended.clear()
-        look = outcome(self._look)
-        if isinstance(look, errors.BackstayError):
-            return dict.fromkeys(before, look)
+        sample = outcome(self._check)
+        if isinstance(sample, errors.BackstayError):
+            return dict.fromkeys(before, sample)
         if not self.copies:
             return {}
         results: dict[str, ArchiveReport | errors.BackstayError] = dict(before)
@@ -185,32 +185,36 @@ class TimerArchive:
             for _ in range(_MOST_READINGS):
                 self._unfinished.clear()
                 jobs = {
-                    copy.name: partial(self._catch_up_in, copy, report, look, prunes=prunes)
+                    copy.name: partial(self._catch_up_in, copy, report, sample, prunes=prunes)
                     for copy in copies
                     if isinstance(report := results[copy.name], ArchiveReport)
                 }
-                results |= self.workers.work(jobs, _PATIENCE_SECONDS)
+                results |= self.workers.work(jobs, _WAIT_SECONDS)
                 copies = [copy for copy in copies if copy.name in self._unfinished]
         for name, result in results.items():
-            is_unchanged = look.revision == before[name].revision and not before[name].paused
+            is_unchanged = sample.revision == before[name].revision and not before[name].paused
             has_failed = (
                 bool(result.paused) if isinstance(result, ArchiveReport) else not isinstance(result, errors.RunAtWork)
             )
             if is_unchanged and has_failed and name not in self._ended:
-                results[name] = replace(before[name], until=look.time)  # no change is waiting, so none is at risk
+                results[name] = replace(before[name], until=sample.time)  # no change is waiting, so none is at risk
         return results
 
     @cached_property
     def _snapshot(self) -> SharedSnapshot:
         return SharedSnapshot(self.copies[0].tools.spill, len(self.copies))
 
-    def _look(self) -> _Look:
+    def _check(self) -> _RevisionSample:
         time = self.clock.now()
         options = with_majority_first(self.connect(), self.state)
         with Client(options) as client:
-            return _Look(time, newest_revision(client.kv), client.maintenance.status().database_size_bytes, options)
+            return _RevisionSample(
+                time, newest_revision(client.kv), client.maintenance.status().database_size_bytes, options
+            )
 
-    def _catch_up_in(self, copy: RepositoryCopy, before: ArchiveReport, look: _Look, *, prunes: bool) -> ArchiveReport:
+    def _catch_up_in(
+        self, copy: RepositoryCopy, before: ArchiveReport, sample: _RevisionSample, *, prunes: bool
+    ) -> ArchiveReport:
         """Continue the archive, even at an unchanged revision: that is also what a host sees after it was reverted."""
         with self._only_one(copy), (copy.opened_for_changes or copy.opened)() as repository:
             state = copy.state_of(repository)
@@ -226,9 +230,9 @@ class TimerArchive:
                     copy, before, HistoryEndsError("no backup has been taken since `keep_changes` was set")
                 )
             if batch := last_batch_after(repository.store, root, before.other_batch):
-                if not before.other_batch and (reason := self._check_before_handover(copy, repository, look)):
+                if not before.other_batch and (reason := self._check_before_handover(copy, repository, sample)):
                     return self._end(copy, before, reason)
-                return self._stand_by(copy, before, look, batch)
+                return self._stand_by(copy, before, sample, batch)
             before = replace(before, other_batch="", looks=())
             require_spare_room(
                 repository,
@@ -236,19 +240,25 @@ class TimerArchive:
                 copy.retention,
                 configured=copy.settings.locations,
                 scratch=copy.tools.spill,
-                database_bytes=look.database_bytes,
+                database_bytes=sample.database_bytes,
             )
             try:
-                return self._store_changes(copy, repository, before, look, prunes=prunes)
+                return self._store_changes(copy, repository, before, sample, prunes=prunes)
             except HistoryEndsError as end:
                 return self._end(copy, before, end)
 
     def _store_changes(
-        self, copy: RepositoryCopy, repository: Repository, before: ArchiveReport, look: _Look, *, prunes: bool
+        self,
+        copy: RepositoryCopy,
+        repository: Repository,
+        before: ArchiveReport,
+        sample: _RevisionSample,
+        *,
+        prunes: bool,
     ) -> ArchiveReport:
-        with self._follower(copy, repository, look) as follower:
+        with self._follower(copy, repository, sample) as follower:
             follower.pass_on = self.pass_on
-            follower.catch_up(_READING_SECONDS, attempts=len(look.options.endpoints), prunes=prunes)
+            follower.catch_up(_READING_SECONDS, attempts=len(sample.options.endpoints), prunes=prunes)
             status = follower.status
         report = replace(before, waiting_bytes=status.waiting_bytes)
         if status.known is None and not status.waiting:
@@ -273,12 +283,14 @@ class TimerArchive:
         if root is not None:
             warm_cache(repository, root, status.batches, status.revision)
 
-    def _follower(self, copy: RepositoryCopy, repository: Repository, look: _Look) -> AbstractContextManager[Follower]:
+    def _follower(
+        self, copy: RepositoryCopy, repository: Repository, sample: _RevisionSample
+    ) -> AbstractContextManager[Follower]:
         return timer_follower(
             repository,
             copy.state_of(repository),
             copy.cluster,
-            look.options,
+            sample.options,
             clock=self.clock,
             entropy=copy.tools.entropy,
             spill=copy.tools.spill,
@@ -286,14 +298,14 @@ class TimerArchive:
         )
 
     def _check_before_handover(
-        self, copy: RepositoryCopy, repository: Repository, look: _Look
+        self, copy: RepositoryCopy, repository: Repository, sample: _RevisionSample
     ) -> HistoryEndsError | None:
         """Return the reason for an extra backup if etcd may have lost changes that this host has archived.
 
         The host that takes over cannot read these batches. If the check is inconclusive, the next backup of this host repeats it.
         """
         try:
-            with self._follower(copy, repository, look) as follower:
+            with self._follower(copy, repository, sample) as follower:
                 follower.check_history(_READING_SECONDS)
         except (OtherHistoryError, ForkError) as end:
             return end
@@ -301,14 +313,16 @@ class TimerArchive:
             _log.info("could not compare etcd's history with the change archive in %s: %s", copy.name, problem)
         return None
 
-    def _stand_by(self, copy: RepositoryCopy, before: ArchiveReport, look: _Look, batch: str) -> ArchiveReport:
+    def _stand_by(
+        self, copy: RepositoryCopy, before: ArchiveReport, sample: _RevisionSample, batch: str
+    ) -> ArchiveReport:
         """Leave the archive to the host that has stored `batch`, unless that host has stopped."""
         name = object_names.parse_batch(batch)
         assert name is not None
-        looks = (*before.looks, (int(look.time.timestamp()), look.revision))[-_MOST_LOOKS:]
-        report = replace(before, revision=0, other_batch=batch, looks=looks, paused="")
+        samples = (*before.looks, (int(sample.time.timestamp()), sample.revision))[-_MAX_SAMPLES:]
+        report = replace(before, revision=0, other_batch=batch, looks=samples, paused="")
         was_abandoned = before.is_abandoned and batch == before.other_batch
-        if was_abandoned or is_abandoned(name.second, looks):
+        if was_abandoned or is_abandoned(name.second, samples):
             end = HistoryEndsError("the host that was archiving the changes has stopped")
             return self._end(copy, replace(report, is_abandoned=True), end)
         return replace(report, is_abandoned=False)

@@ -51,12 +51,12 @@ class Turns:
     """The turns of one run. In the `troubled` copies, this host makes each backup itself, to see the end of its trouble."""
 
     def __init__(
-        self, promised: Promised, copies: Sequence[RepositoryCopy], workers: Workers, troubled: Collection[str] = ()
+        self, promised: Promised, copies: Sequence[RepositoryCopy], workers: Workers, failing: Collection[str] = ()
     ) -> None:
         self._promised = promised
         self._copies = {copy.name: copy for copy in copies}
         self._workers = workers
-        self._troubled = troubled
+        self._failing = failing
         self._read: dict[str, _Shared | None] = {}
 
     def read(self, names: Iterable[str]) -> None:
@@ -73,7 +73,7 @@ class Turns:
 
     def may_skip(self, name: str) -> bool:
         """Whether another host's backup can replace this host's. After a break, each host must hold its own last backup."""
-        return name not in self._troubled and not (name in self._shared and self._shared[name].has_break)
+        return name not in self._failing and not (name in self._shared and self._shared[name].has_break)
 
     def take(self, backups: Sequence[DueBackup], now: datetime, *, may_wait: bool) -> str:
         """Claim these backups in shared copies. Returns the host for which this one has to wait instead, if any."""

@@ -141,7 +141,7 @@ class RepositoryPlace:
         return release_hold(self.repository, hold, reason, key, now=self.now, entropy=os.urandom)
 
     def uncompared(self) -> Collection[str]:
-        return uncompared_points(self.repository, self.catalogue.require_sound())
+        return uncompared_points(self.repository, self.catalogue.require_intact())
 
     def release_backup(self, copy: BackupCopy, reason: str) -> None:
         self.require_may_delete()
@@ -149,7 +149,7 @@ class RepositoryPlace:
         put_release(self.repository, release, self.state.maintaining_key(), os.urandom)
 
     def require_may_delete(self) -> None:
-        self.catalogue.require_sound()
+        self.catalogue.require_intact()
         require_maintainer(self.repository, self.state.maintaining_key())
 
     def before_losses(self, cluster: str) -> Collection[str]:
@@ -235,7 +235,7 @@ class RepositoryPlace:
     def unmark(self, copies: Sequence[BackupCopy], reason: str) -> None:
         points = [_point(copy) for copy in copies]
         key = self.state.maintaining_key()
-        undelete(self.repository, self.catalogue.require_sound(), points, reason, key, now=self.now)
+        undelete(self.repository, self.catalogue.require_intact(), points, reason, key, now=self.now)
 
 
 def _point(copy: BackupCopy) -> Manifest:

@@ -28,7 +28,7 @@ from backstay.runtime.closeable import Closing
 from backstay.snapshot.preferred_members import with_majority_first
 from backstay.text.values import Revision
 
-_PATIENCE_SECONDS, _MOST_PATIENCE_SECONDS = 10.0, 320.0
+_WAIT_SECONDS, _MAX_WAIT_SECONDS = 10.0, 320.0
 """How long a member may take to send the next changes. The time doubles after each failure."""
 _REVISIONS_A_SECOND = 100
 """A member gets one more second for this many missing revisions, because etcd reads a whole backlog before it sends any."""
@@ -59,7 +59,7 @@ class Members(Closing):
         self._options = options
         self._snapshot = snapshot
         self._clock, self._intervals = clock, intervals
-        self._number, self._patience_seconds = 0, _PATIENCE_SECONDS
+        self._number, self._timeout_seconds = 0, _WAIT_SECONDS
         self._client: Client | None = None
         self._seconds: Seconds | None = None
         self._notes = deque[Pair](maxlen=MOST_NOTES)
@@ -185,7 +185,7 @@ class Members(Closing):
         """The records after `end`. Raises `OtherHistoryError` if the records of `end` itself are different now."""
         if self._end is None and last >= end.revision:
             require_same([record for record in records if record.main == end.revision], end)
-            self._end, self._patience_seconds = end, _PATIENCE_SECONDS
+            self._end, self._timeout_seconds = end, _WAIT_SECONDS
         records = [record for record in records if record.main > end.revision]
         if records:
             self._end = end_of(last, records)
@@ -194,7 +194,7 @@ class Members(Closing):
     def _check_silence(self, watch: Watch, reached: int, newest: int) -> None:
         """End a watch that sends nothing although it has only `reached` a revision before `newest`."""
         now, (responses, since) = self._clock.monotonic(), self._heard
-        timeout = min(self._patience_seconds + (newest - reached) // _REVISIONS_A_SECOND, _MOST_PATIENCE_SECONDS)
+        timeout = min(self._timeout_seconds + (newest - reached) // _REVISIONS_A_SECOND, _MAX_WAIT_SECONDS)
         if reached >= newest or watch.responses != responses:
             self._heard = (watch.responses, now)
         elif reached >= self._opened_at and now - since >= self._intervals.watch_overdue:
@@ -202,7 +202,7 @@ class Members(Closing):
         elif now - since >= timeout:
             what = f"etcd did not send the changes up to revision {newest} within {timeout:g} seconds"
             watch.end(errors.MemberLags(what, why=f"the last revision received was {reached}"))
-            self._patience_seconds = min(2 * self._patience_seconds, _MOST_PATIENCE_SECONDS)
+            self._timeout_seconds = min(2 * self._timeout_seconds, _MAX_WAIT_SECONDS)
 
     def _open(self, start: int, *, follows_snapshot: bool = False) -> Watch:
         """A snapshot is always followed by a watch, so that one that does not help is not repeated."""

@@ -20,8 +20,8 @@ from backstay.runtime import file_status
 from backstay.runtime.clock import Clock
 from backstay.runtime.wait import poll
 
-PATIENCE_SECONDS = 20.0
-_LOOK_SECONDS = 0.5
+WAIT_SECONDS = 20.0
+_POLL_SECONDS = 0.5
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,7 +31,7 @@ class SpooledHistory:
     directory: Path
     repository: Repository
     clock: Clock
-    patience_seconds: float = PATIENCE_SECONDS
+    wait_seconds: float = WAIT_SECONDS
     needs_follower: bool = False
     """Whether to leave the batches of a timer alone. They stay in the repository anyway, and must not make a backup larger."""
 
@@ -40,7 +40,7 @@ class SpooledHistory:
         if not file_status.is_dir(self.directory) or (self.needs_follower and not _is_followed(self.directory)):
             return None
         spool = Spool(self.directory, self.repository)
-        for elapsed in poll(self.clock, timeout=self.patience_seconds, interval=_LOOK_SECONDS):
+        for elapsed in poll(self.clock, timeout=self.wait_seconds, interval=_POLL_SECONDS):
             if elapsed:
                 spool.refresh()
             chain = spool.chain(memory.lineage, memory.sequence, memory.revision)

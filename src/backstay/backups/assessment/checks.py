@@ -48,7 +48,7 @@ def _assess(source: BackupSource, store: OpenedStore, settings: BackupSettings) 
     lacking = [finding for finding in left_out if finding.subject not in settings.given_up]
     report = _compare_files(files, read_newest_report(settings.report_file), settings)
     if report.lost:
-        lacking += lost_findings(report, settings, told={finding.subject for finding in lacking})
+        lacking += lost_findings(report, settings, reported={finding.subject for finding in lacking})
     readable, complete = Readable(Answer.UNKNOWN), Answer.UNKNOWN
     if current is not Answer.UNKNOWN or files:  # of a file alone, nobody knows where its keys are
         readable = check_readable(store, files, settings)

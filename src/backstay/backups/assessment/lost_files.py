@@ -34,10 +34,10 @@ def find_lost(
     return lost
 
 
-def lost_findings(report: AssessmentReport, settings: BackupSettings, told: Collection[str]) -> Iterator[Finding]:
+def lost_findings(report: AssessmentReport, settings: BackupSettings, reported: Collection[str]) -> Iterator[Finding]:
     """A warning for each lost file of `report`, except for the paths that are `told` already."""
     given_up = json.dumps([*settings.given_up, *report.lost], ensure_ascii=False)
-    for path in sorted(report.lost.keys() - told):
+    for path in sorted(report.lost.keys() - reported):
         wait = "" if _is_essential(path, report.expected[path]) else f"wait {MISSED_FOR.days} days, or "
         yield COMPANION_LEFT_OUT.at(
             path,

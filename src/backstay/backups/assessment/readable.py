@@ -16,7 +16,7 @@ from backstay.errors.findings import Finding
 from backstay.errors.suggest import advice
 from backstay.findings.backup_contents import BACKUP_UNREADABLE
 from backstay.formats.assessment import Answer
-from backstay.kube.encryption.readability import Outcome, Readability, ValueGroup, check_store
+from backstay.kube.encryption.readability import Readability, ReadResult, ValueGroup, check_store
 from backstay.kube.keys import PREFIXES
 from backstay.repository.points.companions import CompanionFile
 from backstay.snapshot.opened import OpenedStore
@@ -54,7 +54,7 @@ def check_readable(store: OpenedStore, files: Sequence[CompanionFile], settings:
             secrets, is_elsewhere = max(secrets, found.readable.get("secrets", 0)), is_elsewhere or bool(found.unknown)
 
     def is_kept_elsewhere(key: str, group: ValueGroup) -> bool:
-        if group.outcome is not Outcome.KEY_MISSING or (own and key in of_server):
+        if group.outcome is not ReadResult.KEY_MISSING or (own and key in of_server):
             return False
         return settings.keys_elsewhere or group.provider == "kms"
 
@@ -88,7 +88,7 @@ def _finding(lost: Mapping[str, ValueGroup], server: HostKeys | None, settings: 
     first = next(iter(lost.values()))
     values = counted(len(lost), "Secret" if all(group.resource == "secrets" for group in lost.values()) else "value")
     key = f" encrypted with key `{first.key_name}`" if first.key_name else ""
-    why = "the backup does not contain that key" if first.outcome is Outcome.KEY_MISSING else first.outcome.value
+    why = "the backup does not contain that key" if first.outcome is ReadResult.KEY_MISSING else first.outcome.value
     if server is None:
         step = (
             "copy the API server's EncryptionConfiguration to this host and add its path to `companions` or "

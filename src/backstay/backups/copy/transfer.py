@@ -46,7 +46,7 @@ def copy_repository(
     an error for a damaged catalogue, `ObjectDamaged` for an object with a wrong SHA-256, `ObjectMissing` if the target has
     lost an object that it accepted, and the stores' own errors.
     """
-    catalogue = read_catalogue(repository).require_sound()
+    catalogue = read_catalogue(repository).require_intact()
     plan = make_plan(repository, catalogue, target)
     hashes = known_hashes(repository, catalogue)
     begin()
@@ -123,7 +123,7 @@ def compared_target(repository: Repository, catalogue: Catalogue, target: BlobSt
     opened = open_repository(target, (), roots=repository.description.root)
     copied = read_catalogue(opened)
     if not catalogue.damage:
-        copied.require_sound()
+        copied.require_intact()
     if not _documents(catalogue).items() <= _documents(copied).items():
         raise errors.CopyDiverged(
             "the copy finished, but the source and the target do not list the same backups", where=target.location

@@ -43,7 +43,7 @@ from backstay.snapshot.verify import judge
 from backstay.telemetry import Progress
 from backstay.text.values import size_text
 lazy from backstay.backups.archive.lost_changes import OwnBatches, find_lost_changes
-lazy from backstay.backups.archive.spool_reader import PATIENCE_SECONDS, SpooledHistory
+lazy from backstay.backups.archive.spool_reader import WAIT_SECONDS, SpooledHistory
 lazy from backstay.backups.create.changed_records import Computed
 lazy from backstay.backups.create.comparison import break_check
 lazy from backstay.backups.create.ledger import RepositoryLedger
@@ -173,7 +173,7 @@ def _commit(
     check.finish(found, point.manifest.id, target.clock.now())
     unremembered = _remember(target, point, content)
     if not found.is_overtaken:
-        _tell_archive(target.state, point, store)
+        _notify_archive(target.state, point, store)
     seconds = target.clock.monotonic() - began
     _record(target.repository, key, point.manifest, found, seconds)
     findings = _findings(target.repository, point.manifest, content, (*check.findings, *unremembered))
@@ -309,7 +309,7 @@ def _draft(
     file = content.computed.file
     companions = content.assessed.companions
     change = lineage_change(found, repository.id, target.settings.max_key_loss)
-    patience = PATIENCE_SECONDS if options.waits_for_archive else 0.0
+    max_wait = WAIT_SECONDS if options.waits_for_archive else 0.0
     return BackupDraft(
         cluster=cluster,
         file=FileFacts(file.pages_sha256, file.size, file.page_size, file.hash),
@@ -325,7 +325,7 @@ def _draft(
             archive_directory(state.directory, cluster),
             repository,
             target.clock,
-            patience,
+            max_wait,
             target.settings.keeps_changes,
         ),
     )
@@ -355,7 +355,7 @@ def _remember(target: BackupTarget, committed: CommittedPoint, content: _Content
     return ()
 
 
-def _tell_archive(state: WriterState, committed: CommittedPoint, store: OpenedStore) -> None:
+def _notify_archive(state: WriterState, committed: CommittedPoint, store: OpenedStore) -> None:
     """If this host has an archive, let it continue from the new point. After an error, it still follows the previous point."""
     manifest, revision = committed.manifest, committed.facts.revision
     directory = archive_directory(state.directory, manifest.cluster)

@@ -106,7 +106,7 @@ class ImportOptions:
 
 def make_plan(repository: Repository, options: ImportOptions, *, unpacking: Unpacking, now: datetime) -> ImportReport:
     """Plan an import. Raises `SourceNotFound`, an error for a damaged catalogue, and the store's own errors."""
-    planned = _planned(read_catalogue(repository).require_sound(), options, now)
+    planned = _planned(read_catalogue(repository).require_intact(), options, now)
     return _verified(planned, unpacking, lambda file, _store, _inspection: file)
 
 
@@ -142,7 +142,7 @@ def _planned(catalogue: Catalogue, options: ImportOptions, now: datetime) -> Imp
     if options.zone is None:
         _require_utc_names(found, options.order)
     looked_at = (
-        _looked_at(candidate, options.zone or UTC, options.order, now)
+        _inspected(candidate, options.zone or UTC, options.order, now)
         for candidate in found
         if candidate.kind not in _LEFT_ALONE
     )
@@ -181,7 +181,7 @@ def _require_utc_names(candidates: Iterable[Candidate], order: DateOrder | None)
                 )
 
 
-def _looked_at(candidate: Candidate, zone: tzinfo, order: DateOrder | None, now: datetime) -> ImportFile:
+def _inspected(candidate: Candidate, zone: tzinfo, order: DateOrder | None, now: datetime) -> ImportFile:
     changed = datetime.fromtimestamp(candidate.changed, UTC).replace(microsecond=0)
     fate = Fate.NEW if candidate.kind is FileRole.BACKUP else Fate.REFUSED
     file = ImportFile(
@@ -229,7 +229,7 @@ def run(
             why=f"key {key.public} is not one of the repository's trusted keys",
         )
     others = OtherImports(repository, options.cluster)
-    catalogue = read_catalogue(repository).require_sound()
+    catalogue = read_catalogue(repository).require_intact()
     planned = _planned(catalogue, options, now)
     epoch = new_epoch(now, entropy) if repository.is_sealed and planned.count(Fate.NEW) else None
     memory: WriterMemory | None = None

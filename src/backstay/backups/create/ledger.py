@@ -240,11 +240,11 @@ class RepositoryLedger:
 
     def _previous(self, catalogue: Catalogue, found: Compared) -> list[Manifest]:
         """The previous backup, or the one that a repair has stored in its place: it has the same time, in another lineage."""
-        sound = [point for point in catalogue.points if point.id == found.previous]
+        intact = [point for point in catalogue.points if point.id == found.previous]
         marked = [point for point in catalogue.expired if point.id == found.previous]
         ended = next((backup.time for backup in found.memory.remembered if backup.id == found.previous), None)
-        if sound or ended is None:
-            return sound or marked
+        if intact or ended is None:
+            return intact or marked
         older = [point for point in self._points(catalogue) if point.id != found.new.id and point.time <= ended]
         if marked:
             return [point for point in older if point.time == marked[0].time] or marked

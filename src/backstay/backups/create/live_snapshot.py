@@ -23,7 +23,7 @@ from backstay.text.values import hex_id
 lazy from backstay.etcd.change_stream import newest_revision
 lazy from backstay.etcd.client import Client
 lazy from backstay.snapshot.save.member_choice import ChosenMember, running_source
-lazy from backstay.telemetry.details import tell_detail
+lazy from backstay.telemetry.details import log_detail
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,7 +95,7 @@ def read_cluster(
 
     def save(directory: Path, stack: ExitStack, sender: Endpoint | None) -> tuple[ChosenMember, SaveReport, Computing]:
         with ExitStack() as attempt, running_source(options, clock=clock, is_named=is_named, sender=sender) as member:
-            tell_detail(member.why)
+            log_detail(member.why)
             computing = attempt.enter_context(Computing())
             saved = attempt.enter_context(
                 saved_without_name(

@@ -60,7 +60,7 @@ def _replace_holds(
     writer = repository.trust.writer(key.public)
     if writer is None or not writer.maintains:
         return
-    catalogue = read_catalogue(repository).require_sound()
+    catalogue = read_catalogue(repository).require_intact()
     held = {point for hold in holds for point in hold.points}
     if points := [point for point in (*catalogue.points, *catalogue.expired) if point.id in held]:
         put_hold(repository, points, _RESTORED, new.time + KEPT_AFTER_RESTORE, key, now=new.time, entropy=entropy)

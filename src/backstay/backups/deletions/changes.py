@@ -22,7 +22,7 @@ _HEARTBEATS = tuple(prefix + name for prefix in KUBERNETES_PREFIXES for name in 
 """Most changes are of these keys, and none of them matters here."""
 _MOST_REVISIONS = 100_000
 """etcd reads a whole backlog into its memory. Beyond this, a list of the namespaces costs less."""
-_PATIENCE_SECONDS = 5.0
+_WAIT_SECONDS = 5.0
 _POLL_SECONDS = 0.01
 
 
@@ -68,7 +68,7 @@ class Changes:
     def _watch(self, client: Client, after: int, revision: int) -> None:
         """Watch all keys: each revision changes one, so the end is known without asking for the progress."""
         client.kv.range(FIRST_KEY, revision=after, count_only=True)  # a watch may miss the deletions at a compaction
-        deadline = time.monotonic() + _PATIENCE_SECONDS
+        deadline = time.monotonic() + _WAIT_SECONDS
         with Watch.of_etcd(client, after + 1) as watch:
             while watch.taken < revision and time.monotonic() < deadline:
                 self.add_archived(watch.take(_POLL_SECONDS))

@@ -129,7 +129,7 @@ Each divides an hour, so that all checks are equally far apart. None is above fi
 """
 
 
-def minutes_between_looks(interval: timedelta, rpo: timedelta) -> int:
+def minutes_between_runs(interval: timedelta, rpo: timedelta) -> int:
     """How many minutes apart the checks are: as many as possible, but a check must come at most `LATENESS` after a backup is due.
 
     A backup is due `interval` after the last one. If the RPO is below four hours, the checks are always one minute apart,

@@ -15,7 +15,7 @@ from typing import NamedTuple
 
 from backstay import errors
 from backstay.backups.folder.clusters import Cluster
-from backstay.backups.folder.survey import Outcome, SnapshotFile, Survey
+from backstay.backups.folder.survey import FileCondition, SnapshotFile, Survey
 from backstay.errors.suggest import OWN, fragment, suggest
 from backstay.text.plural import counted
 from backstay.text.time_syntax import Span, read_relative, read_time
@@ -107,7 +107,7 @@ def choose(found: Survey, folder: str, wanted: Wanted = NEWEST, cluster_name: st
     may_be_newer = [other for other in found.files if other.time > file.time or not (other.is_dated and file.is_dated)]
     bad = [other for other in may_be_newer if wanted.fits(other) and not other.is_usable]
     _refuse_unreadable([other for other in bad if other.time > file.time], file)
-    passed_over = tuple(other for other in reversed(bad) if other.outcome is not Outcome.UNREAD)
+    passed_over = tuple(other for other in reversed(bad) if other.outcome is not FileCondition.UNREAD)
     return Choice(file, cluster, passed_over, tuple(reversed(fitting[: -1 - wanted.back])))
 
 
@@ -197,7 +197,7 @@ def _oldest_first(files: Sequence[SnapshotFile], cluster: Cluster, folder: str) 
 
 
 def _refuse_unreadable(files: Sequence[SnapshotFile], instead: SnapshotFile | None) -> None:
-    file = next((file for file in reversed(files) if file.outcome is Outcome.UNREADABLE), None)
+    file = next((file for file in reversed(files) if file.outcome is FileCondition.UNREADABLE), None)
     if file is None:
         return
     step = (

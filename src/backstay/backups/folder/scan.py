@@ -96,7 +96,7 @@ def find_candidates(sources: Sequence[Path | BucketFolder]) -> list[Candidate]:
             except OSError as problem:
                 raise source_error(problem, source) from problem
         else:
-            every = [_look(source, is_named=True)]
+            every = [_check(source, is_named=True)]
         for candidate in every:
             found.setdefault(
                 candidate.path.resolve(), candidate
@@ -138,7 +138,7 @@ def _first_snapshots(folder: Path) -> Iterator[Candidate]:
         path = waiting.popleft()
         with suppress(OSError):
             if not file_status.is_dir(path):
-                if (candidate := _look(path, is_named=False)).kind not in (FileRole.BESIDE, FileRole.UNFINISHED):
+                if (candidate := _check(path, is_named=False)).kind not in (FileRole.BESIDE, FileRole.UNFINISHED):
                     yield candidate
             elif path == folder or not (file_status.is_symlink(path) or is_repository(path)):
                 waiting += (child for child in path.iterdir() if not _is_ignored(child.name))
@@ -206,7 +206,7 @@ def _in_folder(folder: Path, trees: list[Path]) -> Iterator[Candidate]:
                 trees.append(target)
             yield from _in_subfolder(path, trees)
         else:
-            here.append(_look(path, is_named=False))
+            here.append(_check(path, is_named=False))
     yield from here
     database = folder / MEMBER / SNAP / DATABASE
     if file_status.is_file(database) and not any(candidate.kind is FileRole.BACKUP for candidate in here):
@@ -221,7 +221,7 @@ def _in_subfolder(folder: Path, trees: list[Path]) -> list[Candidate]:
         return [Candidate(folder, FileRole.UNREADABLE, why=problem.strerror or str(problem))]
 
 
-def _look(path: Path, *, is_named: bool) -> Candidate:
+def _check(path: Path, *, is_named: bool) -> Candidate:
     size, changed = 0, 0.0
     try:
         status = path.stat()

@@ -36,7 +36,7 @@ _NEWEST_OF_SERIES = 2
 _SMALL_FOLDER_BYTES = 256 << 20
 
 
-class Outcome(Enum):
+class FileCondition(Enum):
     """What is known about a file."""
 
     GOOD = "good"
@@ -58,7 +58,7 @@ class SnapshotFile:
     time: datetime
     time_source: TimeSource
     changed: datetime
-    outcome: Outcome = Outcome.UNREAD
+    outcome: FileCondition = FileCondition.UNREAD
     why: str = ""
     revision: int | None = None
     keys: int | None = None
@@ -72,7 +72,7 @@ class SnapshotFile:
     @property
     def is_usable(self) -> bool:
         """Whether the file was verified, and has no error."""
-        return self.outcome in (Outcome.GOOD, Outcome.USABLE)
+        return self.outcome in (FileCondition.GOOD, FileCondition.USABLE)
 
     @property
     def is_locked(self) -> bool:
@@ -139,14 +139,14 @@ def survey(
         seen[series] += 1
         is_sample = seen[series].bit_count() == 1
         is_needed = reads_all or not file.is_dated or usable[series] < _NEWEST_OF_SERIES or is_sample
-        if file.outcome is not Outcome.UNREAD or not is_needed:
+        if file.outcome is not FileCondition.UNREAD or not is_needed:
             files.append(file)
             continue
         files.append(_verified(file, sorter, silent, level, etcd_version))
         usable[series] += files[-1].is_usable and not file.is_extra
         progress.advance(file.size)
     progress.finish()
-    if len(sorter.clusters()) > 1 and any(file.outcome is Outcome.UNREAD for file in files):
+    if len(sorter.clusters()) > 1 and any(file.outcome is FileCondition.UNREAD for file in files):
         return survey(sources, unpacking, now, level=level, etcd_version=etcd_version)
     beside = tuple(candidate.path for candidate in found if candidate.kind is FileRole.BESIDE)
     return Survey(tuple(reversed(files)), sorter.clusters(), beside)
@@ -157,16 +157,16 @@ def with_hashes_compared(found: Survey) -> Survey:
 
     def compared(file: SnapshotFile) -> SnapshotFile:
         flaw = flaw_beside(file.path) if file.is_locked else ""
-        return replace(file, outcome=Outcome.DAMAGED, why=flaw, error=None) if flaw else file
+        return replace(file, outcome=FileCondition.DAMAGED, why=flaw, error=None) if flaw else file
 
     return replace(found, files=tuple(map(compared, found.files)))
 
 
 _OUTCOME_OF_ROLE = {
-    FileRole.BACKUP: Outcome.UNREAD,
-    FileRole.BAD: Outcome.DAMAGED,
-    FileRole.UNFINISHED: Outcome.UNFINISHED,
-    FileRole.UNREADABLE: Outcome.UNREADABLE,
+    FileRole.BACKUP: FileCondition.UNREAD,
+    FileRole.BAD: FileCondition.DAMAGED,
+    FileRole.UNFINISHED: FileCondition.UNFINISHED,
+    FileRole.UNREADABLE: FileCondition.UNREADABLE,
 }
 
 
@@ -197,14 +197,16 @@ def _verified(
             file = replace(file, findings=verification.findings)
             worst = max(file.findings, key=lambda finding: finding.severity, default=None)
             if worst is not None and worst.severity is Severity.ERROR:
-                return replace(file, outcome=Outcome.DAMAGED, why=worst.evidence)
+                return replace(file, outcome=FileCondition.DAMAGED, why=worst.evidence)
             sorter.add(file.path, store)
     except DAMAGE as problem:
-        return replace(file, outcome=Outcome.DAMAGED, why=problem.what)
+        return replace(file, outcome=FileCondition.DAMAGED, why=problem.what)
     except NO_ACCESS as problem:
-        return replace(file, outcome=Outcome.UNREADABLE, why=problem.what, error=problem)
+        return replace(file, outcome=FileCondition.UNREADABLE, why=problem.what, error=problem)
     inspection = verification.inspection
-    file = replace(file, outcome=Outcome.GOOD, revision=inspection.current_revision, keys=inspection.records.key_count)
+    file = replace(
+        file, outcome=FileCondition.GOOD, revision=inspection.current_revision, keys=inspection.records.key_count
+    )
     if worst is not None and worst.severity is Severity.WARNING:
-        return replace(file, outcome=Outcome.USABLE, why=worst.evidence)
+        return replace(file, outcome=FileCondition.USABLE, why=worst.evidence)
     return file

@@ -17,7 +17,7 @@ from typing import Any, NamedTuple
 
 from backstay.backups.plain.origin import ANY, Origin
 from backstay.formats.assessment import NOT_ASSESSED, Answer, Assessment
-from backstay.formats.comparison import Comparison, Outcome
+from backstay.formats.comparison import Comparison, ComparisonResult
 from backstay.snapshot.save import SaveReport, Verdict
 from backstay.snapshot.verification_level import Level
 from backstay.text.values import hex_id
@@ -114,7 +114,7 @@ def comparison_of(data: bytes) -> RecordedComparison:
         other, series, number = _text(fields["other"]), _text(fields["series"]), _count(fields["number"]) or 0
         held = tuple(map(_text, fields["held"]))
         return RecordedComparison(
-            Comparison(Outcome(fields["outcome"]), other, series, number), held, _count(fields.get("keys"))
+            Comparison(ComparisonResult(fields["outcome"]), other, series, number), held, _count(fields.get("keys"))
         )
     except KeyError, TypeError, ValueError:
         return RecordedComparison()

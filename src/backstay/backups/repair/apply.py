@@ -103,7 +103,7 @@ def _close_gap(repository: Repository, gap: ManifestRange, key: SigningKey, *, c
 def write_off_backups(repository: Repository, plan: RepairPlan, key: SigningKey, *, now: datetime) -> list[Manifest]:
     """Mark the lost backups, and drop damaged history. Returns the commits. Raises the errors of `commit_change`."""
     commits = []
-    for lineage in read_catalogue(repository).require_sound().lineages:
+    for lineage in read_catalogue(repository).require_intact().lineages:
         since = lineage.last
         for kind, points in ((Expiry, plan.write_off), (Fade, plan.drop_history)):
             own = [point for point in points if point.lineage == lineage.id]

@@ -107,7 +107,7 @@ def plan_repair(
     accepted = written_off(repository)
     gaps = lost_manifests(repository, seen)
     repository.losses = accepted | Losses(manifests=gaps)
-    catalogue = read_catalogue(repository).require_sound()
+    catalogue = read_catalogue(repository).require_intact()
 
     files = _Files(view, copies, progress)
     runs = {run for point in catalogue.points for run in _possible_runs(point)}

@@ -15,7 +15,7 @@ from backstay.backups.create.create import examine
 from backstay.backups.repair.plan import RepairPlan
 from backstay.backups.restore.temporary_snapshot import open_private
 from backstay.crypto.object_encryption import ObjectClass
-from backstay.formats.comparison import Comparison, Outcome
+from backstay.formats.comparison import Comparison, ComparisonResult
 from backstay.history.retained import uncompared_points
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.lineage.manifest import BACKUP, FileFacts, HashFacts, Manifest
@@ -158,7 +158,7 @@ def _transfer_backup(
             tags=point.facts.tags,
             companions=_companions(point),
             lineage=writer.entropy(8).hex(),
-            public=transfer.point.public._replace(comparison=Comparison(Outcome.REPLACES, lost)),
+            public=transfer.point.public._replace(comparison=Comparison(ComparisonResult.REPLACES, lost)),
         )
         return back_up(repository, store, classification, draft, previous, replace(writer, now=transfer.point.time))
 

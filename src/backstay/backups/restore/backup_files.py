@@ -67,7 +67,7 @@ class BackupFacts:
     disk: DiskSpace | None
 
 
-def look(
+def find_backup_files(
     host: Host, named: Iterable[Path], data_dir: Path | None, silent: Sequence[Mount] = ()
 ) -> tuple[BackupFacts, ...]:
     """Find the backups. The result has every directory in `named`, but a usual directory only if it has backups."""

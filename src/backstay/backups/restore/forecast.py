@@ -91,7 +91,7 @@ class Duration:
     level: str = ""
 
 
-def look_ahead(objects: Objects) -> RestoredContent:
+def forecast_content(objects: Objects) -> RestoredContent:
     """Count the `objects` of a point, and describe its volumes. Raises the errors of reading."""
     resources, namespaces, others = Counter[str](), Counter[str](), 0
     for head in objects.heads():

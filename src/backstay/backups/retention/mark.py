@@ -104,7 +104,7 @@ def mark_by_hand(
     """
     require_maintainer(repository, key)
     marks: dict[str, Manifest] = {}
-    for lineage in catalogue.require_sound().lineages:
+    for lineage in catalogue.require_intact().lineages:
         own = [point for point in points if point.lineage == lineage.id]
         existing = dict(lineage.states.marks)
         deleted = {sequence for sequence, mark in existing.items() if is_by_hand(mark.change)}

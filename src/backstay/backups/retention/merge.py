@@ -137,7 +137,7 @@ def merge(
     the damage of the catalogue.
     """
     require_maintainer(repository, key)
-    catalogue = read_catalogue(repository).require_sound()
+    catalogue = read_catalogue(repository).require_intact()
     largest = repository.store.features().create_limit_bytes
     sizes = {blob.name: blob.size for blob in repository.store.list(object_names.RUNS)}
     merges = prove_rows(repository, catalogue.lineages, sizes, proven)
@@ -146,7 +146,7 @@ def merge(
         return result
     with maintaining(repository.store, clock) as lease:
         # Read the catalogue again: another host may have changed the repository before this host got the lease.
-        catalogue = read_catalogue(repository).require_sound()
+        catalogue = read_catalogue(repository).require_intact()
         sizes = {blob.name: blob.size for blob in repository.store.list(object_names.RUNS)}
         merges = prove_rows(repository, catalogue.lineages, sizes, merges.rows)
         result = MergeResult(merges=merges)

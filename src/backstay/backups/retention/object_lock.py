@@ -94,7 +94,7 @@ def extend_locks(repository: Repository, points: Iterable[Manifest], policy: Pol
     return _lock(store, due)
 
 
-def lock_holds(repository: Repository, now: datetime, *, anew: bool = False) -> Locked:
+def lock_holds(repository: Repository, now: datetime, *, renew_all: bool = False) -> Locked:
     """Lock each active hold and its backups, or renew their locks.
 
     The hold comes last, so its lock tells whether that is due, unless files were replaced and must be locked `anew`.
@@ -105,7 +105,7 @@ def lock_holds(repository: Repository, now: datetime, *, anew: bool = False) -> 
     count = 0
     for hold in _active_holds(repository, now):
         name = holds.PREFIX + hold.id
-        if until := renewed_lock(None if anew else store.locked_until(name), now, HOLD_LOCK, hold.until):
+        if until := renewed_lock(None if renew_all else store.locked_until(name), now, HOLD_LOCK, hold.until):
             catalogue = read_catalogue(repository)
             points = [point for point in (*catalogue.points, *catalogue.expired) if point.id in hold.points]
             count += _lock_whole(repository, points, until) + _lock(store, {name: until}).count
@@ -226,9 +226,9 @@ def lock(repository: Repository, point: Manifest, new_runs: Collection[str], pol
     )
 
 
-def lock_held(repository: Repository, now: datetime, *, anew: bool = False) -> tuple[Finding, ...]:
+def lock_held(repository: Repository, now: datetime, *, renew_all: bool = False) -> tuple[Finding, ...]:
     """Lock the active holds and their backups. A failure is only a finding."""
-    return _finding(repository, lambda: lock_holds(repository, now, anew=anew))
+    return _finding(repository, lambda: lock_holds(repository, now, renew_all=renew_all))
 
 
 def lock_again(repository: Repository, point: Manifest, policy: Policy, *, now: datetime) -> tuple[Finding, ...]:

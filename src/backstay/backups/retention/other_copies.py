@@ -25,7 +25,7 @@ def held_by(points: Iterable[Manifest], other: Repository) -> frozenset[str]:
     verified = newest_by_point(read_facts(other))
     held = [
         point
-        for point in read_catalogue(other).require_sound().points
+        for point in read_catalogue(other).require_intact().points
         if point.id in verified and rank(verified[point.id][1].level) >= rank(ENOUGH)
     ]
     ids = {manifest.id for manifest in held}

@@ -112,7 +112,7 @@ def make_plan(
 
     Raises the first damage of the catalogue, because a plan needs all points.
     """
-    manifests = catalogue.require_sound().points
+    manifests = catalogue.require_intact().points
     stored = {blob.name: blob for blob in repository.store.list(object_names.MANIFESTS)}
     verified = newest_by_point(facts)
     levels = {name: rank(point.level) for name, (_, point) in verified.items()}

@@ -143,7 +143,7 @@ def plan_sweep(
     `writer` is the public key of the maintainer; it is empty for a copy of a repository. Raises the damage of the catalogue,
     because only a complete catalogue shows which objects are not needed.
     """
-    catalogue = read_catalogue(repository).require_sound()
+    catalogue = read_catalogue(repository).require_intact()
     inventory = _read_inventory(repository, now=now, grace=grace, writer=writer)
     points = every_point(catalogue, inventory.sizes)
     uncompared = uncompared_points(repository, catalogue)

@@ -218,17 +218,17 @@ def _bucket(options: S3Options, relay: str, *, retries: int) -> S3Store:
     client = client_options(
         endpoint, options.proxies, allow_http=options.allow_http, authority=options.authority, relay=relay
     )
-    patient = retry_config(retries)
+    retrying = retry_config(retries)
     own = options.credentials.own
     if own is None:
         provider = _credential_provider(options.credentials)
         return S3Store(
-            options.bucket, config=config, client_options=client, retry_config=patient, credential_provider=provider
+            options.bucket, config=config, client_options=client, retry_config=retrying, credential_provider=provider
         )
     config["access_key_id"], config["secret_access_key"] = own.key_id, own.secret
     if own.token:
         config["session_token"] = own.token
-    return S3Store(options.bucket, config=config, client_options=client, retry_config=patient)
+    return S3Store(options.bucket, config=config, client_options=client, retry_config=retrying)
 
 
 def _credential_provider(credentials: AwsCredentials) -> Callable[[], S3Credential]:

@@ -13,7 +13,7 @@ from backstay.backups.create.signing_keys import admitted_writer, free_label, pl
 from backstay.cli.options.backup_arguments import copies_argument
 from backstay.cli.options.repository import RepositoryCall, kits_option, repository_command
 from backstay.cli.options.shared import switch_option
-from backstay.cli.output.copies import Outcome, show_outcomes
+from backstay.cli.output.copies import KeyCommandResult, show_outcomes
 from backstay.errors.suggest import OWN, suggest
 from backstay.jobs.backup.all_copies import AllCopies
 from backstay.jobs.backup.inherited_backup import inherit_backups
@@ -58,7 +58,7 @@ def admit(call: RepositoryCall, *, root_key: tuple[Path, ...], writer: str, main
     copies = call.all_copies()
     label = require_label(writer) if writer else _label_in_all(call, copies, is_maintainer=maintainer)
 
-    def work(place: RepositoryPlace, kit: KitFile) -> Outcome:
+    def work(place: RepositoryPlace, kit: KitFile) -> KeyCommandResult:
         state = place.state.maintainer if maintainer else place.state
         known = admitted_writer(place.repository, state)
         if known is not None and writer not in ("", known.label):
@@ -71,12 +71,12 @@ def admit(call: RepositoryCall, *, root_key: tuple[Path, ...], writer: str, main
         released = () if call.dry_run or maintainer else _inherit(call, copies, place.name, kit)
         if known is not None:
             text = f"This host is already trusted as {known.label}" + ("" if released else "; no changes were made")
-            return Outcome(
+            return KeyCommandResult(
                 {"label": known.label, "key": known.key, "released": [*released], "changed": bool(released)}, text
             )
         key = None if call.dry_run else admitted.key
         word = "Would admit" if call.dry_run else "Admitted"
-        return Outcome(
+        return KeyCommandResult(
             {"label": admitted.label, "key": key, "released": [*released], "changed": not call.dry_run},
             f"{word} {admitted.label}; its key is stored in {state.original.directory}",
         )

@@ -168,8 +168,8 @@ def _keep_configured(
         for archived_cluster in archived:
             copies = wiring.copies(archived_cluster, promised_to(archived_cluster, scale))
             reached = partial(options_of, archived_cluster)
-            tell = archive_alarm(configuration, archived_cluster.name, access, call.reporting)
-            archives.keep(archived_cluster.name, copies, reached, access.state_directory, tell)
+            notify = archive_alarm(configuration, archived_cluster.name, access, call.reporting)
+            archives.keep(archived_cluster.name, copies, reached, access.state_directory, notify)
         while not stopped.wait(1):
             archives.require_trusted()
     call.show({"clusters": names}, lambda: f"Archived changes to {', '.join(names)}")

@@ -88,7 +88,7 @@ def command(call: RepositoryCall, *, target: str, switch: bool) -> int:
         _check_first_copy(call, source, location, destination)
         if call.dry_run:
             catalogue = read_catalogue(source)
-            plan = make_plan(source, catalogue if switch else catalogue.require_sound(), destination, repairs=switch)
+            plan = make_plan(source, catalogue if switch else catalogue.require_intact(), destination, repairs=switch)
             progress.finish()
             rows = [("Would switch", f"{move.name} in {move.file}")] if move is not None else []
             call.show(_plain(plan, changed=False), lambda: _text(plan, "Would copy", rows))

@@ -43,7 +43,7 @@ def command(call: Call, *, no_console: bool) -> int:
         with call.reporting.waiting("starting a sample cluster"):
             cluster = stack.enter_context(sample_cluster(_etcd_program(call)))
         if is_text:
-            _tell(cluster)
+            _notify(cluster)
             if sys.stdin.isatty() and sys.stdout.isatty() and not no_console:
                 status = _open_console(call, cluster)
         else:
@@ -52,7 +52,7 @@ def command(call: Call, *, no_console: bool) -> int:
                 str,
             )
     if is_text:
-        _say(_ENDING)
+        _print_message(_ENDING)
     return status
 
 
@@ -61,15 +61,15 @@ def _etcd_program(call: Call) -> str | None:
     return found and os.path.abspath(found)
 
 
-def _tell(cluster: SampleCluster) -> None:
-    _say(_OPENING)
+def _notify(cluster: SampleCluster) -> None:
+    _print_message(_OPENING)
     for number, chapter in enumerate(STORY, start=1):
         click.echo(painted(f"\n=== {number}. {chapter.title}", "yellow", wants_colours()))
         for line in cluster.play(chapter):
             click.echo(painted(f"\n$ {line}", "cyan", wants_colours()))
-            _say(_essence(line, cluster.run(line)))
+            _print_message(_essence(line, cluster.run(line)))
             if line == DRILL and cluster.etcd is None:
-                _say(_WITHOUT_ETCD)
+                _print_message(_WITHOUT_ETCD)
 
 
 def _essence(line: str, output: str) -> str:
@@ -82,8 +82,8 @@ def _essence(line: str, output: str) -> str:
 
 def _open_console(call: Call, cluster: SampleCluster) -> int:
     """Run the console until the user ends it, and return its exit status."""
-    _say("\n  ".join([f"\nIn another terminal, change to {cluster.directory} and try:", *TO_TRY]))
-    _say("\nView the deleted objects in your browser:")
+    _print_message("\n  ".join([f"\nIn another terminal, change to {cluster.directory} and try:", *TO_TRY]))
+    _print_message("\nView the deleted objects in your browser:")
     # The browser needs the user's display and home directory.
     desktop = {name: value for name, value in call.environment.items() if not name.startswith(FOREIGN)}
     words = [*command_of("backstay console"), "--page", cluster.page_of_deletion()]
@@ -96,5 +96,5 @@ def _open_console(call: Call, cluster: SampleCluster) -> int:
             return ExitStatus.OK
 
 
-def _say(text: str) -> None:
+def _print_message(text: str) -> None:
     show_text(lambda: wrapped_lines(text))

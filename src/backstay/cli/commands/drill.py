@@ -193,7 +193,7 @@ def _drill_repository(
     with opened_repository(location, access, reporting) as repository:
         catalogue = read_catalogue(repository)
         if not catalogue.is_named(point):  # a damaged manifest hides newer backups, so `restore` refuses too
-            catalogue.require_sound()
+            catalogue.require_intact()
         chosen = choose_point(repository, catalogue.of_cluster(cluster), point or "latest")
         verified = verify(
             repository, catalogue, [chosen], Level.REBUILT,

@@ -7,7 +7,7 @@ from typing import Any
 import click
 
 from backstay.cli.command_groups import etcd_command
-from backstay.cli.options.packed_snapshots import downloading, tell_what_opening_found, unpacking_options
+from backstay.cli.options.packed_snapshots import downloading, report_opening_findings, unpacking_options
 from backstay.cli.options.shared import EtcdFormat, etcd_output_option, reporting_options
 from backstay.cli.output import etcd_tables
 from backstay.cli.output.json_yaml import etcd_json
@@ -63,7 +63,7 @@ def hashkv(
     and the same compact revision. FILE is not modified.
     """
     with open_store(file, refuse_in_use=False, unpacking=unpacking) as store:
-        tell_what_opening_found(store, reporting)
+        report_opening_findings(store, reporting)
         with reporting.waiting("hashing"):
             answer = hash_kv_of(store, Revision(revision), rule_of(release))
     click.echo(_hashkv_text(answer, output))

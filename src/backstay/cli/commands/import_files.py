@@ -140,8 +140,8 @@ def command(
     finally:
         progress.finish()
     call.show(_plain(report), lambda: _text(report))
-    _say_what_else_is_there(report, call.reporting)
-    _say_what_expires(report, options.cluster, call)
+    _report_other_files(report, call.reporting)
+    _report_expiring(report, options.cluster, call)
     for sentence in foreign_files(report.clusters):
         call.reporting.warn(
             f"{sentence}, but all of them {'would be' if call.dry_run else 'were'} imported as backups of "
@@ -160,7 +160,7 @@ def _usual_cluster(call: RepositoryCall, repository: Repository) -> str:
     return configured.name
 
 
-def _say_what_else_is_there(report: ImportReport, reporting: Reporting) -> None:
+def _report_other_files(report: ImportReport, reporting: Reporting) -> None:
     """List the files that are not backups, except those that usually accompany a backup."""
     others = [candidate for candidate in report.beside if candidate.why or not report.files]
     if others:
@@ -174,7 +174,7 @@ def _say_what_else_is_there(report: ImportReport, reporting: Reporting) -> None:
         )
 
 
-def _say_what_expires(report: ImportReport, cluster: str, call: RepositoryCall) -> None:
+def _report_expiring(report: ImportReport, cluster: str, call: RepositoryCall) -> None:
     """People delete the files after an import, and expect the repository to keep them."""
     if (configured := configured_policy(with_entry_of(call.location, call.access), cluster)) is None:
         return

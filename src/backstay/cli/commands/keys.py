@@ -106,7 +106,7 @@ def keys(
             with call.reporting.waiting("counting"):
                 counts = opened.count(chosen, at, sizes=sizes)
             if not counts.keys:
-                say_no_keys(opened, selection, at, call.reporting)
+                report_no_keys(opened, selection, at, call.reporting)
             answer: dict[str, Plain] = {"revision": at or opened.revision, "keys": counts.keys}
             if sizes:
                 answer["value_bytes"] = counts.value_bytes
@@ -122,7 +122,7 @@ def keys(
                 found = (key_value for key_value in found if key_value.key in hits)
             first = list(itertools.islice(found, 1))
         if not first:
-            say_no_keys(opened, selection, at, call.reporting)
+            report_no_keys(opened, selection, at, call.reporting)
         entries = itertools.islice(itertools.chain(first, found), limit and min(limit, sys.maxsize))
         if call.output is Format.TABLE:
             _print_table(entries, sizes=sizes, values=values)
@@ -130,7 +130,7 @@ def keys(
             call.show([_plain(entry) for entry in entries], str)
 
 
-def say_no_keys(source: Source, selection: str, at: Revision, reporting: Reporting) -> None:
+def report_no_keys(source: Source, selection: str, at: Revision, reporting: Reporting) -> None:
     """If no key matches `selection`, report how the keys of the source begin."""
     if selection and (there := beginnings(source.keys(Selection(), at))):
         reporting.note(printable(f"no keys match `{selection}`; existing keys by prefix: {there}"))

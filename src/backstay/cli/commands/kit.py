@@ -54,7 +54,7 @@ def command(call: RepositoryCall, *, at: str, cluster: str, proven_within: int) 
     """
     with call.progress() as progress, call.opened() as opened:
         call.warn_of_wrong_keys(opened)
-        points = read_catalogue(opened).require_sound().of_cluster(cluster)
+        points = read_catalogue(opened).require_intact().of_cluster(cluster)
         point = choose_point(opened, points, at)
         facts = readable_facts(opened, point)
         reader = None if facts is None else PointReader(opened, point)

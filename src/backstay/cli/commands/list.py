@@ -15,7 +15,7 @@ from backstay.cli.options.repository import RepositoryCall, cluster_option, repo
 from backstay.cli.options.shared import Format, switch_option
 from backstay.cli.output.backups import (
     SEALED,
-    say_other_clusters,
+    report_other_clusters,
     verified_cell,
 )
 from backstay.cli.output.copies import copy_plain, show_of_first
@@ -105,7 +105,7 @@ def list_backups(call: RepositoryCall, *, cluster: str, expired: bool, archive: 
     show_of_first(call, copies, rows, lambda: _as_text(backups, listings, len(copies.names) > 1) or nothing)
     if backups and not call.location and call.output is Format.TABLE and not _is_terminal(call):
         call.reporting.note(" ".join(_summary(backups, listings)))
-    _tell_problems(call, backups, listings, first)
+    _report_problems(call, backups, listings, first)
     for problem in listings[first].damage:
         raise problem
     return ExitStatus.TAMPERED if listings[first].is_unchecked else ExitStatus.OK
@@ -122,7 +122,7 @@ def _read(call: RepositoryCall, copies: AllCopies, cluster: str, state: State, p
         points = _points(place, cluster, state)
         warn_of_breaks(repository, copies.access_to(place.name), cluster, call.reporting)
         warn_of_shared_names(repository, points, call.reporting)
-        say_other_clusters(catalogue, cluster, call.reporting)
+        report_other_clusters(catalogue, cluster, call.reporting)
         if call.output is Format.TABLE and not _keeps_changes(copies, place.name, points):
             listing = replace(listing, spans=spans_of(repository, points, call.reporting))
     return replace(
@@ -150,7 +150,7 @@ def _is_terminal(call: RepositoryCall) -> bool:
         return is_screen()
 
 
-def _tell_problems(
+def _report_problems(
     call: RepositoryCall, backups: Sequence[Backup], listings: Mapping[str, _Listing], first: str
 ) -> None:
     for backup in backups:

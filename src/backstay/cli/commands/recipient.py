@@ -21,7 +21,7 @@ from backstay.cli.options.backup_arguments import copies_argument
 from backstay.cli.options.repository import RepositoryCall, kits_option, repository_command
 from backstay.cli.options.shared import switch_option
 from backstay.cli.output.backups import time_plain
-from backstay.cli.output.copies import Outcome, show_of_first, show_outcomes
+from backstay.cli.output.copies import KeyCommandResult, show_of_first, show_outcomes
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.tables import columns, pairs
 from backstay.errors import ExitStatus
@@ -158,7 +158,7 @@ def _was_removed(repository: Repository, recipient: TrustedRecipient) -> bool:
 
 def _add(
     call: RepositoryCall, place: RepositoryPlace, kit: KitFile, recipient: TrustedRecipient, *, only_new: bool
-) -> Outcome:
+) -> KeyCommandResult:
     opened = place.repository
     label = recipient.label
     is_repeated = recipient in opened.trust.recipients and not call.location  # for a copy that was away
@@ -203,7 +203,7 @@ def _add(
         call.reporting.warn(
             f"{label} cannot decrypt all existing backups yet; run `{finish}` with a key that can decrypt them"
         )
-    return Outcome(
+    return KeyCommandResult(
         {**_recipient_plain(recipient), "epochs": count, "failed": failed, "changed": not call.dry_run},
         f"{word} {label} ({recipient.id}) with access to {count} of the daily encryption keys used for existing backups{lost}",
         ExitStatus.WARNINGS if failed else ExitStatus.OK,
@@ -231,7 +231,7 @@ def remove(call: RepositoryCall, *, label: str, root_key: tuple[Path, ...]) -> i
     copies = call.all_copies()
     removed: list[TrustedRecipient] = []
 
-    def work(place: RepositoryPlace, kit: KitFile) -> Outcome | None:
+    def work(place: RepositoryPlace, kit: KitFile) -> KeyCommandResult | None:
         if not (gone := _named(place.repository, label)):
             return None
         outcome = _remove(call, place.repository, kit, gone)
@@ -277,7 +277,9 @@ def _not_one_recipient(count: int, label: str, where: str) -> errors.BackstayErr
     )
 
 
-def _remove(call: RepositoryCall, opened: Repository, kit: KitFile, gone: Sequence[TrustedRecipient]) -> Outcome:
+def _remove(
+    call: RepositoryCall, opened: Repository, kit: KitFile, gone: Sequence[TrustedRecipient]
+) -> KeyCommandResult:
     rest = tuple(recipient for recipient in opened.trust.recipients if recipient not in gone)
     try:
         if opened.is_sealed:
@@ -298,7 +300,7 @@ def _remove(call: RepositoryCall, opened: Repository, kit: KitFile, gone: Sequen
         kept = len(done.kept)
     word = "Would remove" if call.dry_run else "Removed"
     stay = f", {kept} kept because they are locked or hold the only copy of an encryption key" if kept else ""
-    return Outcome(
+    return KeyCommandResult(
         {**_recipient_plain(gone[0]), "slots_removed": removed, "slots_kept": kept, "changed": not call.dry_run},
         f"{word} {gone[0].label} ({gone[0].id}); {removed} key files deleted{stay}",
         ExitStatus.WARNINGS if kept else ExitStatus.OK,
@@ -326,14 +328,14 @@ def rewrap_older(call: RepositoryCall, *, keep_old: bool) -> int:
     decrypt any backups that it copied earlier. The exit status is 3 if some changes could not be made.
     """
 
-    def work(place: RepositoryPlace) -> Outcome:
+    def work(place: RepositoryPlace) -> KeyCommandResult:
         plan = plan_rewrap(place.repository, place.repository.trust.recipients, remove_stale=not keep_old)
         with call.progress() as progress:
             done = None if call.dry_run else rewrap(place.repository, plan, progress)
         if done is not None and done.failures and not done.added + done.removed:
             raise done.failures[0][1]
         status = ExitStatus.WARNINGS if done is not None and (done.failures or done.kept) else ExitStatus.OK
-        return Outcome(_rewrapped_plain(plan, done), _rewrapped_text(plan, done), status)
+        return KeyCommandResult(_rewrapped_plain(plan, done), _rewrapped_text(plan, done), status)
 
     copies = call.all_copies()
     return show_outcomes(call, copies, copies.run_in_repositories(work))
@@ -403,7 +405,7 @@ def rotate(call: RepositoryCall, *, root_key: tuple[Path, ...], writer_key: bool
     changed.
     """
 
-    def work(place: RepositoryPlace, kit: KitFile) -> Outcome:
+    def work(place: RepositoryPlace, kit: KitFile) -> KeyCommandResult:
         opened = place.repository
         state = place.state
         state.settle(opened)
@@ -419,7 +421,7 @@ def rotate(call: RepositoryCall, *, root_key: tuple[Path, ...], writer_key: bool
         if plan is not None:
             text += f"; {label} also gets a new signing key"
         number = opened.trust.number + (not call.dry_run)
-        return Outcome({"trust": number, "writer": label or None, "changed": not call.dry_run}, text)
+        return KeyCommandResult({"trust": number, "writer": label or None, "changed": not call.dry_run}, text)
 
     copies = call.all_copies()
     outcomes = call.change_trust(root_key, work, copies)

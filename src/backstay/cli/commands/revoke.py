@@ -13,7 +13,7 @@ from backstay.cli.options.backup_arguments import copies_argument
 from backstay.cli.options.repository import RepositoryCall, kits_option, repository_command
 from backstay.cli.output.archive_spans import spans_plain, spans_table
 from backstay.cli.output.backups import time_plain
-from backstay.cli.output.copies import Outcome, show_outcomes
+from backstay.cli.output.copies import KeyCommandResult, show_outcomes
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.tables import columns
 from backstay.errors.suggest import OWN, advice, suggest
@@ -57,7 +57,7 @@ def revoke(call: RepositoryCall, *, writer: str, since: tuple[str, ...], root_ke
     backups = _find(copies, since) if since and not call.location else []
     known: set[str] = set()
 
-    def work(place: RepositoryPlace, kit: KitFile) -> Outcome | None:
+    def work(place: RepositoryPlace, kit: KitFile) -> KeyCommandResult | None:
         opened = place.repository
         known.update(one.label for one in opened.trust.writers)
         found = [one for one in opened.trust.writers if writer in (one.label, one.key)]
@@ -71,7 +71,7 @@ def revoke(call: RepositoryCall, *, writer: str, since: tuple[str, ...], root_ke
         if not call.dry_run:
             root = kit.keys.root
             put_revocation(opened, root, plan.writer, keeps_batches=not since, now=call.now(), entropy=os.urandom)
-        return Outcome(_revoked_plain(plan, loss, call.dry_run), _revoked_text(plan, loss, call.dry_run))
+        return KeyCommandResult(_revoked_plain(plan, loss, call.dry_run), _revoked_text(plan, loss, call.dry_run))
 
     outcomes = {name: outcome for name, outcome in call.change_trust(root_key, work, copies).items() if outcome}
     if not outcomes:

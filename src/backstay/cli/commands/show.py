@@ -28,7 +28,7 @@ def show(call: RepositoryCall, *, at: str, cluster: str) -> None:
     Use -v to also show its hashes, the repository files that it depends on, and the control-plane files stored with it.
     """
     with call.opened() as opened:
-        points = read_catalogue(opened).require_sound().of_cluster(cluster)
+        points = read_catalogue(opened).require_intact().of_cluster(cluster)
         point = without_lost_history(opened, choose_point(opened, points, at))
         facts = readable_facts(opened, point)
         results = read_facts(opened)

@@ -77,16 +77,16 @@ def _row_of(name: str, answer: HostStatus | BackstayError) -> HostStatus:
 
 
 def _text(rows: Sequence[HostStatus], hosts_option: Command, *, verbose: bool) -> str:
-    troubled = [row for row in rows if row.problem]
-    headline = f"{len(troubled)} of {len(rows)} hosts {plural(len(troubled), 'has', 'have')} a problem."
+    failing = [row for row in rows if row.problem]
+    headline = f"{len(failing)} of {len(rows)} hosts {plural(len(failing), 'has', 'have')} a problem."
     table = columns(("HOST", "PROBLEM"), [(row.host, row.problem or "none") for row in rows])
-    parts = [headline, table] if troubled else []
+    parts = [headline, table] if failing else []
     if lacking := [row.host for row in rows if not row.has_setup]:
         deploy = suggest(OWN, "backstay deploy systemd {} --start", hosts_option)
         parts.append(f"To add {enumerated(lacking)} to the hosts that take backups, run: {deploy}")
     with_text = [row for row in rows if row.text]
     worst = [row for row in with_text if row.problem] or with_text
-    if verbose or troubled:
+    if verbose or failing:
         parts += [f"On {row.host}:\n{row.text}" for row in (with_text if verbose else worst[:1])]
     else:
         parts += [

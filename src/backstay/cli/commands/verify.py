@@ -16,7 +16,7 @@ from backstay.backups.restore.verify_archive import archive_findings
 from backstay.cli.options.backup_arguments import implied_repository
 from backstay.cli.options.repository import RepositoryCall, at_option, cluster_option, repository_command
 from backstay.cli.options.shared import switch_option
-from backstay.cli.output.backups import level_text, say_other_clusters
+from backstay.cli.output.backups import level_text, report_other_clusters
 from backstay.cli.output.findings import findings_plain, findings_table
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.line_wrap import wrapped_lines
@@ -173,7 +173,7 @@ def verify_backups(
             call.warn_of_wrong_keys(opened)
             catalogue = read_catalogue(opened)
             points = [point for point in catalogue.points if cluster in ("", point.cluster)]
-            say_other_clusters(catalogue, cluster, call.reporting)
+            report_other_clusters(catalogue, cluster, call.reporting)
             warn_of_shared_names(opened, points, call.reporting)
             facts = read_facts(opened)
             if every:

@@ -112,7 +112,7 @@ def _local(text: str, values: Mapping[str, Any]) -> AbstractContextManager[Path]
     return local_snapshot(text, access, _reporting(values).watch(), values.get("scratch"))
 
 
-def tell_what_opening_found(store: OpenedStore, reporting: Reporting) -> None:
+def report_opening_findings(store: OpenedStore, reporting: Reporting) -> None:
     """Report problems of a log as warnings, for a command whose result has no findings."""
     for finding in store.findings:
         reporting.warn(finding.sentence, code=finding.code)

@@ -214,7 +214,7 @@ def state_plain(state: State, facts: PointFacts, keys: int | None = None) -> dic
     }
 
 
-def say_other_clusters(catalogue: Catalogue, cluster: str, reporting: Reporting) -> None:
+def report_other_clusters(catalogue: Catalogue, cluster: str, reporting: Reporting) -> None:
     """If the named cluster has no backups, list the clusters that have some."""
     if others := catalogue.others_than(cluster):
         reporting.note(

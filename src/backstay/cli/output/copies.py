@@ -44,7 +44,7 @@ def warn_of_failures(copies: AllCopies, reporting: Reporting, effect: str, *, ag
     return ExitStatus.WARNINGS if copies.failures else ExitStatus.OK
 
 
-class Outcome(NamedTuple):
+class KeyCommandResult(NamedTuple):
     """What a command about keys has done in one repository: for JSON, and for people."""
 
     data: dict[str, Plain]
@@ -52,7 +52,7 @@ class Outcome(NamedTuple):
     status: ExitStatus = ExitStatus.OK
 
 
-def show_outcomes(call: RepositoryCall, copies: AllCopies, outcomes: Mapping[str, Outcome]) -> ExitStatus:
+def show_outcomes(call: RepositoryCall, copies: AllCopies, outcomes: Mapping[str, KeyCommandResult]) -> ExitStatus:
     """Print the outcome in the named repository, or in each. JSON has the fields of the first, and then all as `repositories`."""
     first = next(iter(outcomes.values()))
     if call.location:

@@ -15,7 +15,7 @@ from backstay.doctor.diagnosis import NONE, UNKNOWN, Diagnosis, main_warning
 from backstay.doctor.evidence import Background
 from backstay.doctor.facts import Facts
 from backstay.doctor.link_states import LinkState, State
-from backstay.doctor.repairs.executor import Outcome
+from backstay.doctor.repairs.executor import RepairReport
 from backstay.doctor.repairs.steps import Repair
 from backstay.doctor.rule import Check
 from backstay.doctor.sheet.cells import FactSheet
@@ -46,7 +46,9 @@ _LINK_NAMES = {
 }
 
 
-def as_text(facts: Facts, diagnosis: Diagnosis, outcome: Outcome | None, *, verbose: bool, prevention: str = "") -> str:
+def as_text(
+    facts: Facts, diagnosis: Diagnosis, outcome: RepairReport | None, *, verbose: bool, prevention: str = ""
+) -> str:
     """The answer on one screen. The last line is the bare command, which is never broken."""
     sheet = diagnosis.sheet
     has_sheet = verbose or is_needed(
@@ -132,10 +134,10 @@ def findings_text(findings: Sequence[Finding], explained: Collection[str]) -> st
     return findings_table([replace(one, remedy="") if one.code in explained else one for one in findings])
 
 
-def link_lines(links: Sequence[LinkState], said: str) -> Iterator[str]:
+def link_lines(links: Sequence[LinkState], text: str) -> Iterator[str]:
     """One line for each broken link, from kubectl down. None if there is only one, and the answer has `said` its fact."""
     broken = [one for one in links if one.state is State.BROKEN][-_MOST_LINKS:]
-    if len(broken) == 1 and said and (broken[0].fact in said or broken[0].fact.endswith(said)):
+    if len(broken) == 1 and text and (broken[0].fact in text or broken[0].fact.endswith(text)):
         return
     names = [" on ".join(filter(None, (_LINK_NAMES[one.link], ", ".join(one.hosts)))) + ":" for one in broken]
     name_width = max(map(len, names), default=0)
@@ -180,7 +182,7 @@ def _proof_text(proof: Finding | None) -> str:
 
 
 def _event_of(warning: Finding, facts: Facts) -> Event | None:
-    events = find_events(known(facts.backup_troubles))
+    events = find_events(known(facts.backup_problems))
     return next((one for one in events if one.backup.is_deletion and one.sentence(facts.now) == warning.evidence), None)
 
 
@@ -243,7 +245,7 @@ def report_no_repair(call: Call, wanted: str, found: str, *, has_repair: bool) -
 
 
 def as_data(
-    facts: Facts, checks: Sequence[Check], diagnosis: Diagnosis, planned: Repair | None, outcome: Outcome | None
+    facts: Facts, checks: Sequence[Check], diagnosis: Diagnosis, planned: Repair | None, outcome: RepairReport | None
 ) -> dict[str, Plain]:
     """The report for JSON and YAML. Scripts rely on the names of its fields."""
     repair = diagnosis.repair

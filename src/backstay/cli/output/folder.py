@@ -8,7 +8,7 @@ from pathlib import Path
 from backstay import errors
 from backstay.backups.folder.choice import choose, doubts
 from backstay.backups.folder.clusters import foreign_files
-from backstay.backups.folder.survey import Outcome, SnapshotFile, Survey, survey
+from backstay.backups.folder.survey import FileCondition, SnapshotFile, Survey, survey
 from backstay.cli.context import Call
 from backstay.cli.output.findings import findings_plain
 from backstay.cli.output.json_yaml import Plain
@@ -38,9 +38,9 @@ def show_verified(
             sources, replace(unpacking, progress=progress), call.now(), level=level, etcd_version=etcd_version
         )
     _show(call, found, found.files, sources[0] if len(sources) == 1 else None, "")
-    if any(file.outcome is Outcome.DAMAGED for file in found.files):
+    if any(file.outcome is FileCondition.DAMAGED for file in found.files):
         return ExitStatus.VERIFICATION_FAILED
-    is_good = len(found.clusters) == 1 and all(file.outcome is Outcome.GOOD for file in found.files)
+    is_good = len(found.clusters) == 1 and all(file.outcome is FileCondition.GOOD for file in found.files)
     return ExitStatus.OK if is_good else ExitStatus.WARNINGS
 
 

@@ -34,7 +34,7 @@ def report_text(reports: Sequence[Report], *, verbose: bool) -> str:
 
 
 def _cluster_text(report: Report, *, verbose: bool) -> str:
-    codes = "".join(f" [{code}]" for code in dict.fromkeys(trouble.code for trouble in report.status.troubles))
+    codes = "".join(f" [{code}]" for code in dict.fromkeys(problem.code for problem in report.status.problems))
     sentences = (
         *opening_sentences(report),
         f"Current status: {present_text(report)}{codes}.",

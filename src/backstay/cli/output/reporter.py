@@ -22,7 +22,7 @@ lazy from backstay.cli.output.terminal import coloured, escape, escape_message, 
 lazy from backstay.runtime.clock import Clock, SystemClock
 lazy from backstay.telemetry.progress import LoggedProgress, Progress, SilentProgress
 
-PATIENCE_SECONDS = 1.0
+WAIT_SECONDS = 1.0
 """The time before a waiting user gets a progress display."""
 
 
@@ -59,11 +59,11 @@ class Reporting:
 
     def note(self, message: str, **fields: object) -> None:
         """Print a note. `fields` are for programs, and appear only in JSON."""
-        self._say("info", message, fields)
+        self._print_message("info", message, fields)
 
     def warn(self, message: str, **fields: object) -> None:
         """Print a warning, on which the user should act. --quiet does not hide it."""
-        self._say("warning", message, fields)
+        self._print_message("warning", message, fields)
 
     def watch(self) -> Progress:
         """The progress for long work: a bar on a terminal, one line of JSON for each phase with `-o json`, else nothing."""
@@ -91,7 +91,7 @@ class Reporting:
             drawn.append(self.watch())
             drawn[0].begin(phase, None)
 
-        timer = threading.Timer(PATIENCE_SECONDS, draw)
+        timer = threading.Timer(WAIT_SECONDS, draw)
         timer.daemon = True
         timer.start()
         try:
@@ -102,7 +102,7 @@ class Reporting:
             for progress in drawn:
                 progress.finish()
 
-    def _say(self, level: str, message: str, fields: dict[str, object]) -> None:
+    def _print_message(self, level: str, message: str, fields: dict[str, object]) -> None:
         is_defect = fields.get("code") == "unexpected"  # its text may quote a value
         printed_log.info("%s: %s", level, "an unexpected error" if is_defect else message)
         if self.quiet and level == "info":

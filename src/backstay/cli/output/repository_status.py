@@ -4,7 +4,7 @@ from dataclasses import replace
 
 from backstay import errors
 from backstay.backups.agent.status import ClusterStatus
-from backstay.cli.output.backups import say_other_clusters
+from backstay.cli.output.backups import report_other_clusters
 from backstay.cli.output.reporter import Reporting
 from backstay.errors.suggest import advice
 from backstay.jobs.status.repository import read_status
@@ -30,7 +30,7 @@ def repository_statuses(location: str, cluster: str, access: Access, reporting: 
         if not plain or isinstance(plain, errors.BackstayError):
             raise
         return _with_promises(plain, location, cluster, access)
-    say_other_clusters(status.catalogue, cluster, reporting)
+    report_other_clusters(status.catalogue, cluster, reporting)
     if status.notice:
         reporting.warn(
             advice(

@@ -74,14 +74,14 @@ def _label(problem: Finding) -> str:
 
 def _overview(clusters: Sequence[ClusterStatus]) -> str:
     """A terminal gets the clusters with a trouble, and a pipe gets all."""
-    troubled = [cluster for cluster in clusters if not is_ok(cluster)]
+    failing = [cluster for cluster in clusters if not is_ok(cluster)]
     verdict = f"{headline_of(clusters)}."
     if not is_screen():
         return f"{verdict}\n\n{_whole_table(clusters)}\n\n{details_hint(clusters)}"
-    if not troubled:
+    if not failing:
         return verdict
-    rows = [(cluster.label, _age(cluster), overall_summary(cluster)) for cluster in troubled]
-    others = len(clusters) - len(troubled)
+    rows = [(cluster.label, _age(cluster), overall_summary(cluster)) for cluster in failing]
+    others = len(clusters) - len(failing)
     rest = f"\n{counted(others, 'other cluster is', 'other clusters are')} OK." if others else ""
     return f"{verdict}\n\n{columns(('CLUSTER', 'LAST BACKUP', 'PROBLEM'), rows)}{rest}"
 
@@ -97,7 +97,7 @@ def _whole_table(clusters: Sequence[ClusterStatus]) -> str:
             "-" if cluster.lost_now is None or cluster.retired else age_text(cluster.lost_now),
             "-" if cluster.newest is None else time_cell(cluster.newest),
             next(
-                map(str, joined(cluster.troubles, cluster.now)),
+                map(str, joined(cluster.problems, cluster.now)),
                 retirement_text(cluster.retired, cluster.now) if cluster.retired else overall_summary(cluster) or "OK",
             ),
         )
@@ -107,7 +107,7 @@ def _whole_table(clusters: Sequence[ClusterStatus]) -> str:
 
 
 def _cluster_text(cluster: ClusterStatus, *, verbose: bool) -> str:
-    problems = one_per_event(cluster.troubles)
+    problems = one_per_event(cluster.problems)
     ended = [event for event in cluster.events if event.is_over and event.is_news(cluster.now)]
     verdicts = "\n\n".join(filter(None, _verdicts(cluster, problems)))
     parts = [
@@ -122,7 +122,7 @@ def _cluster_text(cluster: ClusterStatus, *, verbose: bool) -> str:
         parts.append(f"Use -v to show {counted(len(hidden), 'more problem')} and the next step for each.")
     elif _has_further_steps(problems):
         parts.append("Use -v to show the next step for each problem.")
-    elif notes := len(cluster.findings) - len(cluster.troubles):
+    elif notes := len(cluster.findings) - len(cluster.problems):
         parts.append(f"Use -v to show {counted(notes, 'recommendation')}.")
     return "\n\n".join(filter(None, parts))
 

@@ -109,15 +109,15 @@ class LocalCluster:
 
     def environment(self) -> dict[str, str]:
         """The variables that make etcdctl and backstay use this cluster."""
-        said = {"ETCDCTL_ENDPOINTS": ",".join(member.client_url for member in self.members)}
+        fields = {"ETCDCTL_ENDPOINTS": ",".join(member.client_url for member in self.members)}
         credentials = self.credentials()
         files = {"CACERT": credentials.cacert, "CERT": credentials.cert, "KEY": credentials.key}
-        return said | {f"ETCDCTL_{name}": path for name, path in files.items() if path}
+        return fields | {f"ETCDCTL_{name}": path for name, path in files.items() if path}
 
 
 def encode_cluster(cluster: LocalCluster) -> bytes:
     """The bytes of `cluster.json`."""
-    said = {
+    fields = {
         "format": FORMAT,
         "name": cluster.name,
         "token": cluster.token,
@@ -130,7 +130,7 @@ def encode_cluster(cluster: LocalCluster) -> bytes:
             for member in cluster.members
         ],
     }
-    return json.dumps(said, ensure_ascii=False, indent=2).encode() + b"\n"
+    return json.dumps(fields, ensure_ascii=False, indent=2).encode() + b"\n"
 
 
 def load_cluster(directory: Path) -> LocalCluster:
@@ -162,14 +162,14 @@ def load_cluster(directory: Path) -> LocalCluster:
         ) from problem
 
 
-def _decode(directory: Path, said: dict[str, Any]) -> LocalCluster:
-    if said["format"] != FORMAT:
-        raise ValueError(f"this version of backstay does not support format {said['format']!r}")
-    origin = Origin(said["origin"])
-    source = Path(_text(said["source"])) if said["source"] is not None else None
+def _decode(directory: Path, fields: dict[str, Any]) -> LocalCluster:
+    if fields["format"] != FORMAT:
+        raise ValueError(f"this version of backstay does not support format {fields['format']!r}")
+    origin = Origin(fields["origin"])
+    source = Path(_text(fields["source"])) if fields["source"] is not None else None
     if (source is None) != (origin is Origin.NEW):
         raise ValueError("the fields `origin` and `source` contradict each other")
-    listed = said["members"]
+    listed = fields["members"]
     if not isinstance(listed, list) or not 0 < len(listed) <= MOST_MEMBERS:
         raise ValueError(f"the number of members must be between 1 and {MOST_MEMBERS}")
     members = []
@@ -184,9 +184,9 @@ def _decode(directory: Path, said: dict[str, Any]) -> LocalCluster:
         for url in urls:
             Endpoint.parse(url)
         members.append(LocalMember(number, name, data_dir, *urls))
-    program = EtcdProgram(Path(_text(said["etcd"]["path"])), _text(said["etcd"]["version"]))
-    name, token = _text(said["name"]), _text(said["token"])
-    return LocalCluster(directory, name, token, program, said["tls"] is True, origin, source, tuple(members))
+    program = EtcdProgram(Path(_text(fields["etcd"]["path"])), _text(fields["etcd"]["version"]))
+    name, token = _text(fields["name"]), _text(fields["token"])
+    return LocalCluster(directory, name, token, program, fields["tls"] is True, origin, source, tuple(members))
 
 
 def _text(value: object) -> str:

@@ -22,7 +22,7 @@ from backstay.formats.wal.logged_requests import logged_requests
 from backstay.snapshot.hash import hash_kv_of
 from backstay.snapshot.opened import open_directory
 from backstay.store.durable.disk import LocalStoreDisk
-from backstay.store.durable.open import mend_directory
+from backstay.store.durable.open import repair_directory
 from backstay.store.durable.version_gaps import is_miscounted, last_version_gap
 from backstay.store.durable.wal_replay import read_segments
 from backstay.text.values import Revision
@@ -92,7 +92,7 @@ def close_gaps(directory: Path) -> None:
     with open_directory(directory) as store:
         has_gaps = _has_version_gaps(directory, store.database)
     if has_gaps:
-        mend_directory(directory, LocalStoreDisk())
+        repair_directory(directory, LocalStoreDisk())
 
 
 def _has_version_gaps(directory: Path, database: Database) -> bool:

@@ -43,12 +43,12 @@ class Starter:
         """Start `member` unless it runs. `initial_cluster` and `state` have an effect only at its very first start."""
         if find_member(self.cluster, member) is None:
             self.progress.begin(f"starting {member.name}", None)
-            said = arguments(self.cluster, member, initial_cluster, state)
+            entries = arguments(self.cluster, member, initial_cluster, state)
             if self.held is not None:
                 # For five seconds after a change, etcd accepts no new member, to protect the quorum. A cluster that exists only
                 # for a drill does not need this protection.
-                said.append("--strict-reconfig-check=false")
-            start_member(self.cluster, member, said, self.disk, held=self.held)
+                entries.append("--strict-reconfig-check=false")
+            start_member(self.cluster, member, entries, self.disk, held=self.held)
 
     def client(self, *members: LocalMember) -> Client:
         """A client for `members`, or for all of them."""
@@ -66,13 +66,13 @@ class Starter:
                 except BackstayError as problem:
                     if isinstance(problem, REFUSED_AND_ALIVE):
                         return
-                    said = problem
+                    entries = problem
                 self.refuse_ended(member)
         raise errors.ClusterNotReady(
             f"member {member.name} is not responding to read requests",
             where=str(self.cluster.log(member)),
-            why=said.why or said.what,
-        ) from said
+            why=entries.why or entries.what,
+        ) from entries
 
     def wait_for_cluster_version(self, member: LocalMember) -> None:
         """A restored etcd can serve before it has decided the cluster's version. A member that joins then ends as incompatible."""
@@ -101,7 +101,7 @@ class Starter:
 
 def arguments(cluster: LocalCluster, member: LocalMember, initial_cluster: str, state: str) -> list[str]:
     """The command line of `member`, without the program."""
-    said = [
+    entries = [
         f"--name={member.name}",
         f"--data-dir={member.data_directory}",
         f"--listen-client-urls={member.client_url}",
@@ -113,4 +113,4 @@ def arguments(cluster: LocalCluster, member: LocalMember, initial_cluster: str, 
         f"--initial-cluster-token={cluster.token}",
         "--logger=zap",
     ]
-    return [*said, *files_for(cluster.pki).etcd] if cluster.is_tls else said
+    return [*entries, *files_for(cluster.pki).etcd] if cluster.is_tls else entries

@@ -88,8 +88,8 @@ def start_member(
             why=log_tail(cluster.log(member)),
         )
     _forget(cluster, member)
-    said = {"pid": identity.pid, "start_ticks": identity.start_ticks, "boot": identity.boot}
-    write_durable(disk, cluster.process_file(member), json.dumps(said).encode() + b"\n")
+    fields = {"pid": identity.pid, "start_ticks": identity.start_ticks, "boot": identity.boot}
+    write_durable(disk, cluster.process_file(member), json.dumps(fields).encode() + b"\n")
     return identity
 
 
@@ -140,8 +140,8 @@ def reap(pid: int) -> None:
 
 def _noted(path: Path) -> ProcessIdentity | None:
     try:
-        said = json.loads(path.read_bytes()[:4096])
-        return ProcessIdentity(int(said["pid"]), int(said["start_ticks"]), str(said["boot"]))
+        fields = json.loads(path.read_bytes()[:4096])
+        return ProcessIdentity(int(fields["pid"]), int(fields["start_ticks"]), str(fields["boot"]))
     except OSError, ValueError, KeyError, TypeError:
         return None  # never started, or the file was incomplete after a power failure
 

@@ -63,8 +63,8 @@ def cluster_status(cluster: LocalCluster, clock: Clock, *, user: str = "", passw
         options = [cluster.options(member, user=user, password=password) for member in cluster.members]
         clients = [opened.enter_context(Client(option, clock=clock)) for option in options]
         healths = health_of(clients)
-    said = [health.status for health in healths if health.status is not None]
-    leader = next((status for status in said if status.is_leader), None)
+    statuses = [health.status for health in healths if health.status is not None]
+    leader = next((status for status in statuses if status.is_leader), None)
     reports = tuple(
         _report(cluster, member, health, leader) for member, health in zip(cluster.members, healths, strict=True)
     )
@@ -107,10 +107,10 @@ def _report(
     )
 
 
-def _problem(said: str, *, is_running: bool, is_emptied: bool) -> str:
+def _problem(statuses: str, *, is_running: bool, is_emptied: bool) -> str:
     if is_emptied:
         return "its data was removed, so it must rejoin the cluster"
-    return said if is_running else "it is not running"
+    return statuses if is_running else "it is not running"
 
 
 def _role(status: MemberStatus | None, *, is_running: bool) -> str:

@@ -96,14 +96,12 @@ def status_page(site: Site, statuses: Sequence[ClusterStatus], words: Words) -> 
     """The backups of all clusters as one page without links, to be kept as a file. Of several, those that are OK are folded."""
     ordered = worst_first(statuses)
     names = [status.cluster for status in ordered]
-    troubled = [status.cluster for status in ordered if not is_ok(status)]
+    failing = [status.cluster for status in ordered if not is_ok(status)]
     datasets = sorted(site.datasets.values(), key=lambda own: names.index(own.cluster) if own.cluster in names else 0)
     values = {
         "title": headline_of(ordered) if len(names) > 1 else " · ".join(site.datasets),
         "lines": [(status, overall_summary(status)) for status in ordered],
-        "clusters": [
-            (own.name, contents(site, own, ""), len(names) < 2 or own.cluster in troubled) for own in datasets
-        ],
+        "clusters": [(own.name, contents(site, own, ""), len(names) < 2 or own.cluster in failing) for own in datasets],
         "words": words,
         "now": site.clock.now(),
     }
@@ -119,7 +117,7 @@ def contents(site: Site, dataset: Dataset, before: str) -> dict[str, Any]:
         status = replace(
             status, findings=tuple(one for one in status.findings if not any(one in event.kept for event in events))
         )
-    said, drop = verdict(backups, status, now), largest_drop(backups, now)
+    summary, drop = verdict(backups, status, now), largest_drop(backups, now)
     end = next((number for number, backup in enumerate(backups) if backup.at == before), len(backups))
     spans = dataset.find_spans(status.rpo if status is not None else None)
     picture = _picture(backups, dataset.entries, spans, drop) if len(backups) > 1 else None
@@ -132,12 +130,12 @@ def contents(site: Site, dataset: Dataset, before: str) -> dict[str, Any]:
             *deletions,
             *undelivered_notices(status),
         ],
-        "heading": said.sentence,
-        "tone": backups_tone(status, said),
+        "heading": summary.sentence,
+        "tone": backups_tone(status, summary),
         "etcd": etcd_verdict(site.members_behind(dataset, status), status),
         "assessed": status.assessed if status is not None else "",
-        "about": said.backup,
-        "proof": proof(said.backup) if said.backup is not None else "",
+        "about": summary.backup,
+        "proof": proof(summary.backup) if summary.backup is not None else "",
         "drop": drop,
         "count": len(backups),
         "first": backups[0] if backups else None,

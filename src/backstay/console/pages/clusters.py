@@ -38,10 +38,10 @@ def page(site: Site) -> Page:
 
 
 def _title(lines: Sequence[Line]) -> str:
-    troubled = sum(bool(line.tasks) for line in lines)
+    failing = sum(bool(line.tasks) for line in lines)
     unconfirmed = sum(is_unconfirmed(line.status) for line in lines if line.status is not None and not line.tasks)
-    if troubled or unconfirmed:
-        return headline(troubled, len(lines), unconfirmed)
+    if failing or unconfirmed:
+        return headline(failing, len(lines), unconfirmed)
     unproven = sum(not line.verdict.is_verified for line in lines)
     if unproven:
         return f"The latest backup has not been verified yet for {unproven} of {len(lines)} clusters"
@@ -73,9 +73,9 @@ def _line(site: Site, dataset: Dataset) -> Line:
         backups, status = _overview(site, dataset)
     except errors.BackstayError as problem:
         return Line(dataset, Headline(problem.what), None, 1)
-    newest, tasks = backups[-1] if backups else None, len(status.troubles) if status is not None else 0
-    said = verdict(backups, status, site.clock.now())
+    newest, tasks = backups[-1] if backups else None, len(status.problems) if status is not None else 0
+    summary = verdict(backups, status, site.clock.now())
     if status is not None and (others := beside_backups(status)):
-        said = said._replace(sentence=f"{said.sentence}; {others}")
+        summary = summary._replace(sentence=f"{summary.sentence}; {others}")
         tasks += 1
-    return Line(dataset, said, newest, tasks, status)
+    return Line(dataset, summary, newest, tasks, status)

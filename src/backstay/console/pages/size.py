@@ -98,16 +98,16 @@ def _growth(backups: Sequence[Backup], limit: int | None) -> str:
         return ""
     first, last = known[0], known[-1]
     length, more = last.time - first.time, (last.file_bytes or 0) - (first.file_bytes or 0)
-    told = (
+    text = (
         f"The size went from {size_text(first.file_bytes or 0)} to {size_text(last.file_bytes or 0)} in {span(length)}."
     )
     if more <= 0:
-        return f"{told} It is not growing."
+        return f"{text} It is not growing."
     if limit is None:
-        return told
+        return text
     left = (limit - (last.file_bytes or 0)) / more * (length / timedelta(days=1))
     when = "more than ten years" if left > 3650 else span(timedelta(days=max(0.0, left)))
-    return f"{told} At this rate, it will reach the quota in {when}."
+    return f"{text} At this rate, it will reach the quota in {when}."
 
 
 def _heading(usage: Usage) -> str:

@@ -132,7 +132,7 @@ def _running_state(facts: Facts, own: Answer) -> Fingerprint:
     """The keys stay unknown without etcd's password. Values are not read, because that would slow the member."""
     state = Fingerprint(revision=own.revision, raft_index=own.raft_index)
     if facts.data_dir is not None:
-        for _ in range(store.LOOKS):  # etcd may reuse a page while it is read
+        for _ in range(store.SAMPLE_COUNT):  # etcd may reuse a page while it is read
             with contextlib.suppress(BackstayError, OSError), open_file(facts.data_dir / "member/snap/db") as database:
                 state = replace(state, recoveries=recoveries_of(database))
                 break

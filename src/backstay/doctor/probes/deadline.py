@@ -17,8 +17,8 @@ class Probes:
         self._deadline = time.monotonic() + (TOTAL_SECONDS if seconds is None else seconds)
 
     def start[T](
-        self, what: str, work: Callable[[], T], look: Command = NO_COMMAND, *, calls_program: bool = False
+        self, what: str, work: Callable[[], T], inspect_command: Command = NO_COMMAND, *, calls_program: bool = False
     ) -> Probe[T]:
         """Begin to find out `what`. `look` is the command with which a person finds it out."""
         own_deadline = time.monotonic() + PROGRAM_SECONDS if calls_program else self._deadline
-        return Probe(what, work, min(self._deadline, own_deadline), look)
+        return Probe(what, work, min(self._deadline, own_deadline), inspect_command)

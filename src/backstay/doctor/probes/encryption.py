@@ -23,7 +23,7 @@ from backstay.kube.encryption.decryption import Decryption, label_of
 from backstay.kube.encryption.encrypted_values import EncryptedValue, encrypted_values
 from backstay.kube.encryption.key_list import keys_of, with_key
 from backstay.kube.encryption.missing_keys import FindUnreadable, with_missing_keys
-from backstay.kube.encryption.readability import Outcome, ValueGroup, check_value
+from backstay.kube.encryption.readability import ReadResult, ValueGroup, check_value
 from backstay.kube.encryption.shadowed_values import encrypted_again, has_same_names, key_of
 from backstay.sources import key_text
 from backstay.sources.live import LiveSource
@@ -136,7 +136,7 @@ def _configurations_in(backup: SavedBackup, path: str) -> Iterator[str]:
 def _without_key(values: Sequence[EncryptedValue], text: str) -> tuple[ValueGroup, ...]:
     """Return the values for which the configuration `text` contains no key."""
     decryption = _decryption(text)
-    keys = defaultdict[tuple[str, str, Outcome], list[bytes]](list)
+    keys = defaultdict[tuple[str, str, ReadResult], list[bytes]](list)
     for resource, item in values:
         outcome = check_value(decryption, item.key, resource, item.value)
         if outcome.is_failure and key_of(decryption, resource, item) is None:

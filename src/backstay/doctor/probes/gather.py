@@ -90,7 +90,7 @@ class Search:
     read_breaks: Callable[[], tuple[Finding, ...]] = tuple
     read_released: Callable[[], tuple[str, ...]] = tuple
     counts_since: Callable[[datetime], Iterable[KeyCount]] = lambda _: ()
-    read_troubles: Callable[[], tuple[Finding, ...]] = tuple
+    read_problems: Callable[[], tuple[Finding, ...]] = tuple
     last_report: AssessmentReport | None = None
     """This host's record of the control-plane files in its last backup."""
     read_backups: ReadBackups = no_backups
@@ -127,8 +127,8 @@ def gather(find: Callable[[], Search], host: Host, clock: Clock, progress: Progr
         accepted_codes=search.accepted_codes,
     )
     if search.discovery is None:
-        patient = probes if facts.silent_mounts else Probes(math.inf)
-        found = patient.start("the data", lambda: _of_files(asked, search, host, progress)).result_or_error()
+        unlimited = probes if facts.silent_mounts else Probes(math.inf)
+        found = unlimited.start("the data", lambda: _of_files(asked, search, host, progress)).result_or_error()
     else:
         found = _of_host(asked, search, probes, host, clock, progress)
     return replace(facts, blocked=found) if isinstance(found, Unknown) else found
@@ -171,7 +171,7 @@ def _of_host(
     )
     running: _Running = {
         "backups": probes.start(
-            "the backups", lambda: backup_files.look(host, directories, installed.data_dir, silent)
+            "the backups", lambda: backup_files.find_backup_files(host, directories, installed.data_dir, silent)
         ),
         "named_files": probes.start(
             "the files in --backups",
@@ -179,7 +179,7 @@ def _of_host(
             _verify_command(search.named_backups),
         ),
         "breaks": probes.start("the holds in the repositories", search.read_breaks, _STATUS, calls_program=True),
-        "backup_troubles": probes.start("the backup status", search.read_troubles, _STATUS, calls_program=True),
+        "backup_problems": probes.start("the backup status", search.read_problems, _STATUS, calls_program=True),
         "other_stores": probes.start("other data directories", lambda: store.other_stores(installed, host)),
         "backup_with_files": probes.start(
             "which backup contains the missing files",
@@ -315,7 +315,7 @@ def _survivors(facts: Facts, seen: tuple[Survivor, ...], progress: Progress) -> 
     etcd = facts.installation
     if not seen or etcd is None or etcd.data_dir is None or facts.data_dir is None or facts.unreadable:
         return ()
-    own = survivors.look(_Member(etcd.name, facts.data_dir, etcd.wal_dir), stands_by=False, progress=progress)
+    own = survivors.inspect_member(_Member(etcd.name, facts.data_dir, etcd.wal_dir), stands_by=False, progress=progress)
     if facts.open_recovery == STANDING_BY:  # only the line of --stand-by has this host's vote
         own = next((line for line in seen if line.name == own.name and line.stands_by), own)
     return (own, *(line for line in seen if line.name != own.name))

@@ -184,7 +184,7 @@ def ask_peers(facts: Facts, probes: Probes, host: Host, clock: Clock) -> tuple[P
     if unlisted and not any(peer.listens for peer in peers):
         peers = unlisted
     else:
-        peers += [peer for peer in unlisted if any(_are_twins(peer.answer, other.answer) for other in peers)]
+        peers += [peer for peer in unlisted if any(_share_cluster_id(peer.answer, other.answer) for other in peers)]
     # After an emptied disk, only the backups may name the others.
     remembered = _elsewhere(facts.remembered_members, etcd, [*listed, *configured])
     runs_alone = bool(remembered) and len(in_data) <= 1 and accepts(etcd.endpoint)
@@ -284,7 +284,7 @@ def _peer(member: Member, etcd: Installation, why: str) -> Peer:
     )
 
 
-def _are_twins(one: Maybe[Answer], other: Maybe[Answer]) -> bool:
+def _share_cluster_id(one: Maybe[Answer], other: Maybe[Answer]) -> bool:
     """Whether two clusters have the same id. A host with another id was rather removed, and is now used for something else."""
     if isinstance(one, Unknown) or isinstance(other, Unknown):
         return False

@@ -44,7 +44,7 @@ RAFT_SNAPSHOT_LIMIT = 64 << 20
 """The greatest size of a raft snapshot in bytes. etcd 3 stores only the membership in these files, so they are small."""
 NEW_DATABASE_BYTES = 17 << 20
 """The greatest size of a database that etcd has created and never used. etcd reserves 16 MiB, and writes almost nothing."""
-LOOKS = 3
+SAMPLE_COUNT = 3
 """How many times to read files that look damaged while something writes to them."""
 MOST_STORES = 20
 
@@ -89,7 +89,7 @@ def of_directory(data_dir: Path, log_dir: Path | None = None) -> StoredFacts:
     So files that look damaged are read again, and are not reported while etcd writes to them.
     """
     database = data_dir / "member" / "snap" / "db"
-    for _ in range(LOOKS):
+    for _ in range(SAMPLE_COUNT):
         before = _last_write(database)
         stored = _of_files(data_dir, log_dir or data_dir / "member" / "wal")
         if not stored.is_damaged or _last_write(database) == before:

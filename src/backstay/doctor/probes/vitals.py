@@ -15,8 +15,8 @@ from typing import NamedTuple
 from backstay.doctor.facts import Facts
 from backstay.doctor.probes.deadline import Probes
 from backstay.doctor.probes.machine import change_times
-from backstay.doctor.vitals.ailments import find_ailments
 from backstay.doctor.vitals.counters import Reading, period_until, reading_of
+from backstay.doctor.vitals.diagnosed_causes import diagnose_causes
 from backstay.doctor.vitals.episodes import REPEATS
 from backstay.doctor.vitals.history import periods_of
 from backstay.doctor.vitals.load import Load, load_of
@@ -120,9 +120,11 @@ def _is_suspect(targets: Sequence[_Target], facts: Facts) -> bool:
     recent = [replace(member, periods=tuple(member.last_hour)) for member in members]
     was_late = (facts.live is not None and facts.live.was_late) or any(target.was_late for target in targets)
     delayed = [member.name for member in members if is_delayed(member)]
-    ailments = find_ailments(recent)
-    _log.info("late responses: %s; delayed: %s; signs: %s", was_late, delayed, [one.evidence for one in ailments])
-    return bool(was_late or delayed or ailments)
+    diagnosed_causes = diagnose_causes(recent)
+    _log.info(
+        "late responses: %s; delayed: %s; signs: %s", was_late, delayed, [one.evidence for one in diagnosed_causes]
+    )
+    return bool(was_late or delayed or diagnosed_causes)
 
 
 def _targets(facts: Facts) -> Iterator[_Target]:

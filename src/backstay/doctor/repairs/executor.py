@@ -83,7 +83,7 @@ class RepairResult(StrEnum):
         return self in (RepairResult.UNDONE, RepairResult.NOT_UNDONE)
 
 
-class Outcome(NamedTuple):
+class RepairReport(NamedTuple):
     """`proof` says what was seen afterwards."""
 
     state: RepairResult
@@ -95,7 +95,7 @@ class Plan(NamedTuple):
     """A repair, and the method of the executor that makes, finishes or undoes it."""
 
     repair: Repair
-    carry_out: Callable[[Executor], Outcome]
+    carry_out: Callable[[Executor], RepairReport]
 
 
 @dataclass(frozen=True, slots=True)
@@ -118,7 +118,7 @@ class Executor:
         repair = repair_for(diagnosis, facts, cause=cause, is_unattended=is_unattended)
         return Plan(repair, partial(Executor.fix, repair=repair, facts=facts)) if repair is not None else None
 
-    def fix(self, repair: Repair, facts: Facts) -> Outcome:
+    def fix(self, repair: Repair, facts: Facts) -> RepairReport:
         """Carry out a repair. Raises `RepairRefused`, `StartPrevented` and the errors of the snapshot, before any change."""
         with self._lock_journals(repair) as directory:
             for step in repair.steps:
@@ -137,7 +137,7 @@ class Executor:
             )
             return self._run(journal)
 
-    def resume(self) -> Outcome:
+    def resume(self) -> RepairReport:
         """Finish an interrupted repair, or its interrupted undo."""
         with exclusive(self.machine.host, self.machine.disk, has_driver=self.has_driver):
             journal = self.last()
@@ -145,7 +145,7 @@ class Executor:
                 return self._undo(journal, "finished the interrupted undo")
             return self._run(journal)
 
-    def undo(self) -> Outcome:
+    def undo(self) -> RepairReport:
         """Take the last repair back. Raises `StartPrevented`, and `RepairRefused` if somebody has changed one of its files."""
         with exclusive(self.machine.host, self.machine.disk, has_driver=self.has_driver):
             journal = self.last()
@@ -208,7 +208,7 @@ class Executor:
             if isinstance(step, Restart):
                 step.require_restartable(self.machine)
 
-    def _run(self, journal: RepairJournal) -> Outcome:
+    def _run(self, journal: RepairJournal) -> RepairReport:
         repair, began = journal.repair, self.machine.clock.now()
         self._save_snapshot(journal)
         for number, step in enumerate(repair.steps, start=1):
@@ -247,7 +247,7 @@ class Executor:
         if verdict is RepairResult.UNDONE:
             return self._undo(journal, proof)
         journal.advance(Event.FINISH, state=verdict, proof=proof, revision=revision)
-        return Outcome(state=verdict, proof=proof, journal=journal.path)
+        return RepairReport(state=verdict, proof=proof, journal=journal.path)
 
     def _save_snapshot(self, journal: RepairJournal) -> None:
         """A safe repair goes on without the snapshot, because it keeps every key, and the disk may have no space for one."""
@@ -265,7 +265,7 @@ class Executor:
                 raise
         journal.add("done", step=_SNAPSHOT)
 
-    def _undo(self, journal: RepairJournal, why: str) -> Outcome:
+    def _undo(self, journal: RepairJournal, why: str) -> RepairReport:
         """Put back what the steps have changed, last step first. Programs restart at the end, with the old files."""
         begun = {
             number: step
@@ -297,8 +297,8 @@ class Executor:
         if journal.served and journal.repair.affects_etcd and not self._wait_for_etcd(journal)[0].serves:
             remaining.insert(0, "etcd is not accepting requests after the undo")
         if remaining:
-            return Outcome(state=RepairResult.NOT_UNDONE, proof="; ".join([*remaining, why]), journal=journal.path)
-        return Outcome(state=RepairResult.UNDONE, proof=why, journal=journal.path)
+            return RepairReport(state=RepairResult.NOT_UNDONE, proof="; ".join([*remaining, why]), journal=journal.path)
+        return RepairReport(state=RepairResult.UNDONE, proof=why, journal=journal.path)
 
     def _judge(self, journal: RepairJournal, facts: Facts) -> tuple[RepairResult, str]:
         """Compare etcd after the steps with etcd before them. `UNDONE` means that the steps must be undone."""

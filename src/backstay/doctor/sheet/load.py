@@ -7,8 +7,8 @@ from statistics import mean
 
 from backstay.doctor.facts import Facts
 from backstay.doctor.sheet.cells import Cell, CellDraft, Row, seconds_text
-from backstay.doctor.vitals.ailments import stalled_syncs
 from backstay.doctor.vitals.counters import Period, period_until
+from backstay.doctor.vitals.diagnosed_causes import stalled_syncs
 from backstay.doctor.vitals.episodes import Course, delays_of
 from backstay.doctor.vitals.load import LAST_SYNC_BUCKET_SECONDS
 from backstay.doctor.vitals.log_events import EventKind

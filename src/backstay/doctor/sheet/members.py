@@ -204,7 +204,7 @@ def _add_lost_connections(draft: CellDraft, member: Vitals, facts: Facts) -> Non
     is_unusual = is_unusual or any(health.problem is not None for health in _asked(facts))
     lost = [event for event in member.events(EventKind.PEER_LOST) if event.time > settled_at(facts.vitals)]
     if lost and is_unusual:
-        telling = [event for event in lost if "became inactive" in event.detail] or lost
-        draft.mark(f"{counted(len(lost), 'connection')} lost in the last hour: {quoted(telling[-1].detail)}")
+        relevant = [event for event in lost if "became inactive" in event.detail] or lost
+        draft.mark(f"{counted(len(lost), 'connection')} lost in the last hour: {quoted(relevant[-1].detail)}")
     if member.watched_load is not None and (failed := member.watched_load.failed_messages):
         draft.add(f"{counted(failed, 'message')} to other members just failed", is_unusual=is_unusual)

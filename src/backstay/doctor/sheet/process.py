@@ -162,8 +162,8 @@ def _complaint_about_etcd(recent: Log) -> str:
     about_etcd = [line for line in recent.lines if _ABOUT_ETCD.search(line) and not _ABOUT_API_SERVER.search(line)]
     probes = [line for line in about_etcd if _PROBE_FAILED in line]
     errors = [line for line in about_etcd if (level := KLOG.search(line)) is not None and level[1] in "EF"]
-    telling = [line for line in errors if "CrashLoopBackOff" not in line and "connection refused" not in line]
-    lines = probes or telling or [line for line in errors if "CrashLoopBackOff" in line]
+    relevant = [line for line in errors if "CrashLoopBackOff" not in line and "connection refused" not in line]
+    lines = probes or relevant or [line for line in errors if "CrashLoopBackOff" in line]
     return f"kubelet: {quoted(_klog_message(lines[-1]))}" if lines else ""
 
 

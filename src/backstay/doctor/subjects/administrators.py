@@ -40,9 +40,10 @@ def locked_out(facts: Facts, proof: Finding) -> Advice:
             "the system:masters group"
         )
     if result.has_binding:
-        look = suggest(READ_ONLY, "sudo kubectl describe clusterrolebinding {} --kubeconfig {}", *_BINDING)
+        inspect_command = suggest(READ_ONLY, "sudo kubectl describe clusterrolebinding {} --kubeconfig {}", *_BINDING)
         return Decision(
-            f"{SUPER_ADMIN_CONF} still works; use it to fix the ClusterRoleBinding {ADMIN_BINDING} or its role", look
+            f"{SUPER_ADMIN_CONF} still works; use it to fix the ClusterRoleBinding {ADMIN_BINDING} or its role",
+            inspect_command,
         )
     why = (
         f"the ClusterRoleBinding {ADMIN_BINDING} has been deleted. Unless that was intentional, restore it with the "

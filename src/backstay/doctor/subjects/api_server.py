@@ -295,11 +295,12 @@ def not_ready(facts: Facts, proof: Finding) -> Advice:
     server = facts.api_server
     assert server is not None
     if server.unit:
-        look = show_log(facts.services, server.unit)
+        inspect_command = show_log(facts.services, server.unit)
     elif server.log is not None:
-        look = suggest(READ_ONLY, "sudo tail -n 30 {}", server.log.place)
+        inspect_command = suggest(READ_ONLY, "sudo tail -n 30 {}", server.log.place)
     else:
-        look = service.pod_log(facts, API_SERVER)
+        inspect_command = service.pod_log(facts, API_SERVER)
     return Decision(
-        "if etcd has just started, wait a minute; otherwise, fix the problem that the API server reports", look
+        "if etcd has just started, wait a minute; otherwise, fix the problem that the API server reports",
+        inspect_command,
     )

@@ -57,13 +57,13 @@ def _named_files(facts: Facts) -> Iterator[Finding]:
 @check("backups", "age and integrity of the latest backup")
 def backups(facts: Facts) -> Iterator[Finding]:
     """Repositories are judged by the verdict of `backstay status`. Its errors are warnings here, because etcd is not broken."""
-    troubles = [
-        replace(trouble, code=KEYS_GONE.code) if isinstance(trouble, Suspicion) else trouble
-        for trouble in (*known(facts.backup_troubles), *_unheld_suspicion(facts))
+    problems = [
+        replace(problem, code=KEYS_GONE.code) if isinstance(problem, Suspicion) else problem
+        for problem in (*known(facts.backup_problems), *_unheld_suspicion(facts))
     ]
-    for trouble in joined(troubles, facts.now):
-        code = BACKUP_FAILING.code if trouble.code == ATTEMPT_FAILED.code else trouble.code
-        yield Finding(code, min(trouble.severity, Severity.WARNING), trouble.subject, trouble.evidence, trouble.remedy)
+    for problem in joined(problems, facts.now):
+        code = BACKUP_FAILING.code if problem.code == ATTEMPT_FAILED.code else problem.code
+        yield Finding(code, min(problem.severity, Severity.WARNING), problem.subject, problem.evidence, problem.remedy)
     yield from _named_files(facts)
     if facts.installation is None or isinstance(facts.backups, Unknown):
         return

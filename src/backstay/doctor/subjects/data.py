@@ -423,12 +423,12 @@ def _point_server_to(directory: Path, facts: Facts, title: str) -> Repair | None
     server, files = facts.server, HostFiles(facts.root)
     assert server is not None
     wrong, right = files.host_path(server.directory.parent), files.host_path(directory.parents[2])
-    if (path := server.told_in or server.configuration) is None:
+    if (path := server.configured_in or server.configuration) is None:
         return None
     text = text_of(path) or ""
     text = (
         re.sub(whole_path(wrong), lambda _: right, text)
-        if server.told_in
+        if server.configured_in
         else f"{text.rstrip()}\ndata-dir: {json.dumps(right)}\n".lstrip()
     )
     return Repair(title, (WriteFile.of(f"write {right}", path, text), RestartUnit(server.unit)), keys_from=directory)

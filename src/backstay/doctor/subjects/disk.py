@@ -220,15 +220,15 @@ def _mount_point(disk: DiskSpace | None) -> str:
     return disk.mount_point if disk is not None else "/"
 
 
-silent_mount = manual(Link.HOST, "mount-silent", MOUNT_BLOCKS, role=Role.URGENT, look=_server_of_mount)
-full = manual(Link.HOST, "disk-full", DISK_FULL, look=largest_directories)
-space_refused = manual(Link.HOST, "disk-full", SPACE_REFUSED, look=_file_system)
-no_inodes = manual(Link.HOST, "inodes-gone", INODES_GONE, look=_most_files)
-read_only = manual(Link.HOST, "disk-read-only", DISK_READ_ONLY, look=lambda facts: _KERNEL_ERRORS)
-failing = manual(Link.HOST, "disk-failing", DISK_FAILING, look=lambda facts: _KERNEL_ERRORS)
-unsuitable = manual(Link.HOST, "wrong-directory", FILE_SYSTEM_UNSUITABLE, look=_file_system)
-wrong_disk = manual(Link.HOST, "wrong-directory", DISK_UNMOUNTED, OTHER_DISK, look=_disks)
-too_slow = manual(Link.HOST, "sync-critical", SYNC_CRITICAL, role=_role_of_slow_disk, look=_disks)
+silent_mount = manual(Link.HOST, "mount-silent", MOUNT_BLOCKS, role=Role.URGENT, inspect_command=_server_of_mount)
+full = manual(Link.HOST, "disk-full", DISK_FULL, inspect_command=largest_directories)
+space_refused = manual(Link.HOST, "disk-full", SPACE_REFUSED, inspect_command=_file_system)
+no_inodes = manual(Link.HOST, "inodes-gone", INODES_GONE, inspect_command=_most_files)
+read_only = manual(Link.HOST, "disk-read-only", DISK_READ_ONLY, inspect_command=lambda facts: _KERNEL_ERRORS)
+failing = manual(Link.HOST, "disk-failing", DISK_FAILING, inspect_command=lambda facts: _KERNEL_ERRORS)
+unsuitable = manual(Link.HOST, "wrong-directory", FILE_SYSTEM_UNSUITABLE, inspect_command=_file_system)
+wrong_disk = manual(Link.HOST, "wrong-directory", DISK_UNMOUNTED, OTHER_DISK, inspect_command=_disks)
+too_slow = manual(Link.HOST, "sync-critical", SYNC_CRITICAL, role=_role_of_slow_disk, inspect_command=_disks)
 
 
 @rule(Link.HOST, "wrong-directory", LOG_DIRECTORY_MOUNTED)

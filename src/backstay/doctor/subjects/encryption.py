@@ -15,7 +15,7 @@ from backstay.errors.unknown import Unknown
 from backstay.findings.backup_contents import BACKUP_UNREADABLE, KEYS_CHANGED
 from backstay.findings.doctor_control_plane import KEY_MISSING
 from backstay.host.discovery import HostFiles
-from backstay.kube.encryption.readability import Outcome, ValueGroup
+from backstay.kube.encryption.readability import ReadResult, ValueGroup
 from backstay.sources import key_text
 from backstay.text.plural import counted, enumerated
 
@@ -41,7 +41,7 @@ def _evidence(lost: LostKeys) -> str:
         reason = "the API server is started without --encryption-provider-config"
     elif lost.is_file_missing:
         reason = "the file is missing or empty"
-    elif first.outcome is Outcome.KEY_WRONG:
+    elif first.outcome is ReadResult.KEY_WRONG:
         reason = f"the {first.provider} key `{first.key_name}` was replaced by a different key with the same name"
     else:
         reason = f"the file does not contain the {first.provider} key `{first.key_name}`"

@@ -75,7 +75,11 @@ def masks(facts: Facts) -> Iterator[Finding]:
 def probes(facts: Facts) -> Iterator[Finding]:
     """These are warnings, because the exit status 0 means that doctor has looked at everything."""
     for unknown in facts.unknowns:
-        remedy = f"run `{unknown.look}`" if unknown.look else advice("run `sudo backstay doctor` again")
+        remedy = (
+            f"run `{unknown.inspect_command}`"
+            if unknown.inspect_command
+            else advice("run `sudo backstay doctor` again")
+        )
         yield replace(CHECK_NOT_RUN.at(unknown.what, unknown.why, remedy=remedy), severity=Severity.WARNING)
 
 
@@ -197,5 +201,5 @@ manager_waits = manual(
     Link.PROCESS,
     "manager-waits",
     MANAGER_WAITS,
-    look=lambda facts: suggest(READ_ONLY, "sudo tail -n 50 /var/log/etcd.log"),
+    inspect_command=lambda facts: suggest(READ_ONLY, "sudo tail -n 50 /var/log/etcd.log"),
 )

@@ -189,7 +189,10 @@ def ended_from_outside(facts: Facts, proof: Finding) -> Advice:
     return Decision(proof.remedy, service.kubelet_log(facts) if facts.is_pod else service.etcd_log(facts))
 
 
-pod_not_started = manual(Link.PROCESS, "etcd-not-running", POD_NOT_STARTED, look=service.kubelet_log)
+pod_not_started = manual(Link.PROCESS, "etcd-not-running", POD_NOT_STARTED, inspect_command=service.kubelet_log)
 no_cgroups = manual(
-    Link.HOST, "kubelet-fails", CGROUPS_UNSUITABLE, look=lambda facts: suggest(READ_ONLY, "cat /proc/cmdline")
+    Link.HOST,
+    "kubelet-fails",
+    CGROUPS_UNSUITABLE,
+    inspect_command=lambda facts: suggest(READ_ONLY, "cat /proc/cmdline"),
 )

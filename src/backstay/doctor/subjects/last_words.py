@@ -30,7 +30,7 @@ from backstay.host.discovery import InstallationKind
 from backstay.host.images import ImageState
 from backstay.host.journald import KLOG
 from backstay.host.logs import BEGINS, LONGEST, Log, fatal_text, is_error, message_of
-from backstay.text.phrases import says
+from backstay.text.phrases import contains_phrase
 
 RECENT = timedelta(minutes=10)
 """The kubelet repeats an error at least every five minutes while it lasts."""
@@ -65,7 +65,7 @@ def etcd_log(facts: Facts) -> Iterator[Finding]:
     if (reason := _newest_reason(log, facts)) is not None:
         yield reason
         return
-    slow = [line for line in log.lines[-_NEWEST:] if says(PHRASES[EventKind.SLOW_SYNC], line)]
+    slow = [line for line in log.lines[-_NEWEST:] if contains_phrase(PHRASES[EventKind.SLOW_SYNC], line)]
     if len(slow) >= FEWEST_REPEATS and facts.etcd_processes and all(peer.listens for peer in facts.peers):
         yield SYNC_CRITICAL.at(log.place, f"{len(slow)} slow writes, most recently: {slow[-1][:LONGEST]}")
     is_trying = facts.etcd_processes or (log.killed and not all(peer.listens for peer in facts.peers))
@@ -163,4 +163,6 @@ def server_refuses(facts: Facts, proof: Finding) -> Advice:
     return Decision(proof.remedy, service.kubelet_log(facts))
 
 
-server_failed = manual(Link.PROCESS, "server-not-running", SERVER_FAILED, role=Role.SYMPTOM, look=service.kubelet_log)
+server_failed = manual(
+    Link.PROCESS, "server-not-running", SERVER_FAILED, role=Role.SYMPTOM, inspect_command=service.kubelet_log
+)

@@ -208,13 +208,17 @@ def _outdated_address(facts: Facts) -> SetPeerUrls | None:
         return None
     own_id = facts.live.statuses[0][1].header.member_id
     own = next((member for member in facts.live.members if member.member_id == own_id), None)
-    told = urls_of(facts.flags, ADVERTISED)
+    configured = urls_of(facts.flags, ADVERTISED)
     if own is not None and facts.server is not None:
-        told = [url for url in told or urls_of(facts.flags, "listen-peer-urls") if not is_loopback(host_of(url))][:1]
-        is_outdated = bool(told) and host_of(told[0]) not in map(host_of, own.peer_urls)
+        configured = [
+            url for url in configured or urls_of(facts.flags, "listen-peer-urls") if not is_loopback(host_of(url))
+        ][:1]
+        is_outdated = bool(configured) and host_of(configured[0]) not in map(host_of, own.peer_urls)
     else:
-        is_outdated = own is not None and own.peer_urls == (DEFAULT_PEER_URL,) and told not in ([], [DEFAULT_PEER_URL])
-    return SetPeerUrls(own_id, own.peer_urls, tuple(told)) if own is not None and is_outdated else None
+        is_outdated = (
+            own is not None and own.peer_urls == (DEFAULT_PEER_URL,) and configured not in ([], [DEFAULT_PEER_URL])
+        )
+    return SetPeerUrls(own_id, own.peer_urls, tuple(configured)) if own is not None and is_outdated else None
 
 
 def _role_of_break(facts: Facts, proof: Finding) -> Role:

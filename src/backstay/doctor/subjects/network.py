@@ -119,9 +119,9 @@ def connections(facts: Facts) -> Iterator[Finding]:
     own = urls_of(etcd.flags, ADVERTISED)
     others = [url for name, url in initial_cluster(etcd.flags) if name != etcd.name and url not in own]
     others = [url for url in others if not is_loopback(host_of(url))]
-    told = urls_of(etcd.flags, _LISTEN) or [DEFAULT_PEER_URL]
-    if others and all(is_loopback(host_of(url)) for url in told):
-        yield PEER_PORT_LOCAL.at(str(etcd.found_in), f"--{_LISTEN} is {','.join(told)}")
+    configured = urls_of(etcd.flags, _LISTEN) or [DEFAULT_PEER_URL]
+    if others and all(is_loopback(host_of(url)) for url in configured):
+        yield PEER_PORT_LOCAL.at(str(etcd.found_in), f"--{_LISTEN} is {','.join(configured)}")
     for process in facts.etcd_processes:
         if found := next((url for url in others if _has_proxy(url, process.variables)), ""):
             yield PROXY_BETWEEN_MEMBERS.at(f"process {process.pid}", f"its environment configures a proxy for {found}")
@@ -129,7 +129,7 @@ def connections(facts: Facts) -> Iterator[Finding]:
         yield PEERS_BLOCKED.at(str(etcd), blocked)
     if listed := _listed_with_other_scheme(facts):
         yield PEER_SCHEME.at(
-            str(etcd.found_in), f"--{_LISTEN} is {','.join(told)}, but the other members connect to {listed}"
+            str(etcd.found_in), f"--{_LISTEN} is {','.join(configured)}, but the other members connect to {listed}"
         )
 
 
@@ -214,9 +214,9 @@ def is_address_absent(facts: Facts) -> bool:
     if not facts.addresses or (etcd is not None and etcd.image and etcd.manifest is None):
         return True
     refused = next((found[1] or found[2] for line in reversed(facts.lines) if (found := _REFUSED.search(line))), "")
-    is_told = any(refused in value for value in facts.flags.values()) or not refused
+    is_configured = any(refused in value for value in facts.flags.values()) or not refused
     return bool(absent_addresses(facts.flags, facts.addresses)) or (
-        refused not in facts.addresses and (is_loopback(refused) or (not is_told and _uses_names(facts)))
+        refused not in facts.addresses and (is_loopback(refused) or (not is_configured and _uses_names(facts)))
     )
 
 
@@ -311,7 +311,7 @@ def _is_public(address: str) -> bool:
 @rule(Link.MEMBER, "settings-wrong", PEER_PORT_LOCAL)
 def peer_port_local(facts: Facts, proof: Finding) -> Advice:
     """Listen at the address that the other members connect to."""
-    told, here = (
+    configured, here = (
         facts.flags.get(_LISTEN, DEFAULT_PEER_URL),
         flag_values.advertised_here(facts.flags, _LISTEN, facts.addresses),
     )
@@ -321,7 +321,7 @@ def peer_port_local(facts: Facts, proof: Finding) -> Advice:
         facts,
         proof,
         "listen on an address that the other members can reach",
-        settings={_LISTEN: with_host(told, host_of(told.split(",")[0]), here)},
+        settings={_LISTEN: with_host(configured, host_of(configured.split(",")[0]), here)},
     )
 
 
@@ -377,4 +377,4 @@ def show_firewall() -> Command:
     return suggest(READ_ONLY, "sudo iptables -S | grep -e DROP -e REJECT -e 23")
 
 
-blocked = manual(Link.MEMBER, "member-unreachable", PEERS_BLOCKED, look=lambda facts: show_firewall())
+blocked = manual(Link.MEMBER, "member-unreachable", PEERS_BLOCKED, inspect_command=lambda facts: show_firewall())

@@ -220,25 +220,29 @@ wrong_service_type = _unit_setting(SERVICE_TYPE_WRONG, lambda facts: ("Type=noti
 notice_ignored = _unit_setting(NOTICE_IGNORED, _accept_notice)
 unsupported_processor = _unit_setting(PROCESSOR_UNSUPPORTED, _architecture)
 incompatible_program = Rule(Link.PROCESS, "settings-wrong", (PROGRAM_INCOMPATIBLE,), service.by_hand)
-locked = manual(Link.PROCESS, "database-locked", DATABASE_LOCKED, look=_lock_holders)
-out_of_memory = manual(Link.PROCESS, "out-of-memory", OUT_OF_MEMORY, look=lambda facts: suggest(READ_ONLY, "free -m"))
+locked = manual(Link.PROCESS, "database-locked", DATABASE_LOCKED, inspect_command=_lock_holders)
+out_of_memory = manual(
+    Link.PROCESS, "out-of-memory", OUT_OF_MEMORY, inspect_command=lambda facts: suggest(READ_ONLY, "free -m")
+)
 memory_refused = manual(
     Link.PROCESS,
     "out-of-memory",
     MEMORY_REFUSED,
-    look=lambda facts: suggest(READ_ONLY, "systemctl show -p LimitAS {}", service.unit_of(facts)),
+    inspect_command=lambda facts: suggest(READ_ONLY, "systemctl show -p LimitAS {}", service.unit_of(facts)),
 )
 dependency_failed = manual(
     Link.PROCESS,
     "etcd-not-running",
     DEPENDENCY_FAILED,
-    look=lambda facts: suggest(READ_ONLY, "systemctl list-units --failed"),
+    inspect_command=lambda facts: suggest(READ_ONLY, "systemctl list-units --failed"),
 )
 command_failed = manual(
     Link.PROCESS,
     "etcd-not-running",
     UNIT_COMMAND_FAILED,
-    look=lambda facts: suggest(READ_ONLY, "sudo systemctl status --no-pager --full {}", service.unit_of(facts)),
+    inspect_command=lambda facts: suggest(
+        READ_ONLY, "sudo systemctl status --no-pager --full {}", service.unit_of(facts)
+    ),
 )
 
 
@@ -252,11 +256,11 @@ def credentials_refused(facts: Facts, proof: Finding) -> Advice:
     if unreadable or facts.unreadable:
         return Decision(proof.remedy, service.DOCTOR)
     if not any(isinstance(health.problem, REFUSED_AND_ALIVE) for health in healths):
-        look = service.etcd_log(facts) if facts.data_dir is not None else NO_COMMAND
+        inspect_command = service.etcd_log(facts) if facts.data_dir is not None else NO_COMMAND
         return Decision(
             "use --cacert, --cert and --key to specify certificates that etcd accepts; the etcd log shows why it "
             "rejected the current ones",
-            look,
+            inspect_command,
         )
     task = advice(
         "provide the password of an etcd user. If all passwords are lost, stop etcd and start a new cluster. Then "

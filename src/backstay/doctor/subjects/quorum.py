@@ -186,7 +186,7 @@ def lost(facts: Facts, proof: Finding) -> Advice:
         facts.peers
     ):
         return recovery.ask_the_others(facts)._replace(unknown=None)  # the summary names them
-    return _look_at_silent_member(facts) or Decision(
+    return _inspect_silent_member(facts) or Decision(
         advice(
             "{}wait a minute in case a leader election is in progress; if that does not help, check the firewall. "
             "The log shows which members are not responding",
@@ -267,7 +267,7 @@ def unreachable(facts: Facts, proof: Finding) -> Advice:
             "start the etcd instance that is configured in backstay.toml, then run doctor again to compare its data "
             "with the backups"
         )
-    return _look_at_silent_member(facts) or Decision(
+    return _inspect_silent_member(facts) or Decision(
         "there is no response on the port that doctor tried; find out which port etcd is using",
         suggest(READ_ONLY, "sudo ss -ltnp"),
     )
@@ -278,7 +278,7 @@ def _has_lost_its_files(facts: Facts) -> bool:
     return facts.discovery is not None and is_new(facts.discovery) and facts.lacks_credentials
 
 
-def _look_at_silent_member(facts: Facts) -> Decision | None:
+def _inspect_silent_member(facts: Facts) -> Decision | None:
     if (here := recovery.other_etcd_first(facts)) is not None:
         return here
     healths = facts.live.healths if facts.live is not None else ()
@@ -296,7 +296,7 @@ def _look_at_silent_member(facts: Facts) -> Decision | None:
             listed(hosts),
             recovery.doctor_first(facts),
         )
-        return Decision(task, _look_at(hosts[0], facts))
+        return Decision(task, _inspect(hosts[0], facts))
     if not (hosts := hosts or [peer.host for peer in facts.peers if not peer.listens]):
         return None
     task = advice(
@@ -308,10 +308,10 @@ def _look_at_silent_member(facts: Facts) -> Decision | None:
     silent = [peer.name for peer in facts.peers if not peer.listens]
     if facts.serves and len(silent) == 1:
         task = advice("{} or remove it permanently with `sudo backstay recover --leave {}`", task, silent[0])
-    return Decision(task, _look_at(hosts[0], facts))
+    return Decision(task, _inspect(hosts[0], facts))
 
 
-def _look_at(host: str, facts: Facts) -> Command:
+def _inspect(host: str, facts: Facts) -> Command:
     """A member behind a firewall still reaches a cluster that serves, so doctor on its own host would find nothing."""
     can_compare = facts.serves and "ssh" not in facts.missing_programs
     return (recovery.doctor_on_all_hosts(facts) if can_compare else NO_COMMAND) or service.doctor_on(host, facts)
@@ -353,5 +353,8 @@ def slow(facts: Facts, proof: Finding) -> Advice:
 
 
 moved = manual(
-    Link.QUORUM, "quorum-lost", MEMBERS_MOVED, look=lambda facts: suggest(OWN, "sudo backstay recover --look")
+    Link.QUORUM,
+    "quorum-lost",
+    MEMBERS_MOVED,
+    inspect_command=lambda facts: suggest(OWN, "sudo backstay recover --look"),
 )

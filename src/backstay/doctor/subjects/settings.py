@@ -173,8 +173,8 @@ def _drop_stray_word(draft: Draft) -> None:
 def _add_certificates(draft: Draft) -> None:
     """If https has a key without a certificate, name the certificate of that key beside it."""
     for side in ("", "peer-"):
-        key, told = draft.etcd.paths.get(f"{side}key-file"), draft.etcd.flags.get(f"{side}key-file", "")
+        key, configured = draft.etcd.paths.get(f"{side}key-file"), draft.etcd.flags.get(f"{side}key-file", "")
         if key is not None and not draft.etcd.flags.get(f"{side}cert-file"):
             names = (f"{key.stem}.crt", f"{key.stem.removesuffix('-key')}.pem")
             fitting = [name for name in names if read(CertificatePaths("", key.with_name(name), key)).key_fits]
-            draft.change({f"{side}cert-file": str(Path(told).with_name(name)) for name in fitting[:1]})
+            draft.change({f"{side}cert-file": str(Path(configured).with_name(name)) for name in fitting[:1]})

@@ -1,4 +1,4 @@
-"""An etcd that serves, but is slow or unstable: the findings and the advice for what `vitals.ailments` has found.
+"""An etcd that serves, but is slow or unstable: the findings and the advice for what `vitals.diagnosed_causes` has found.
 
 No advice here is a recovery. The data is sound, and a restored etcd would meet the same disk, network and clients.
 """
@@ -10,7 +10,7 @@ from backstay.doctor import recovery, service
 from backstay.doctor.chain import Link, Role
 from backstay.doctor.facts import Facts
 from backstay.doctor.rule import Advice, Decision, Rule, check
-from backstay.doctor.vitals.ailments import Ailment, Cause, find_ailments
+from backstay.doctor.vitals.diagnosed_causes import Cause, DiagnosedCause, diagnose_causes
 from backstay.doctor.vitals.episodes import Course
 from backstay.doctor.vitals.member import Vitals
 from backstay.doctor.vitals.symptoms import Sign
@@ -52,7 +52,7 @@ _SUMMARIES = {
     Cause.NETWORK: "The network between {} and the other members is slow",
     Cause.UNKNOWN: "unknown",
 }
-_LOOKS = {
+_INSPECT_COMMANDS = {
     Cause.PROCESS: suggest(READ_ONLY, "top -b -n 1 | head -15"),
     Cause.DISK: suggest(READ_ONLY, "lsblk -o NAME,ROTA,SIZE,MOUNTPOINT"),
     Cause.NETWORK: suggest(READ_ONLY, "ss -tin"),
@@ -69,44 +69,49 @@ REMEDIES = {
 @check("stalls", "stalls, elections and crashes of a running etcd")
 def stalls(facts: Facts) -> Iterator[Finding]:
     """A warning for what goes on or repeats itself, and a note for what is over."""
-    return map(finding_of, find_ailments(facts.vitals))
+    return map(finding_of, diagnose_causes(facts.vitals))
 
 
-def finding_of(ailment: Ailment) -> Finding:
+def finding_of(diagnosed: DiagnosedCause) -> Finding:
     """The finding that reports `ailment`."""
-    kind = RECENT_STALL if ailment.course is Course.OVER else KINDS[ailment.cause]
-    finding = kind.at(f"member {ailment.member.name}" if ailment.member else "the cluster", ailment.evidence)
-    if kind is ETCD_UNSTABLE and ailment.sign in REMEDIES:
-        return replace(finding, remedy=REMEDIES[ailment.sign])
+    kind = RECENT_STALL if diagnosed.course is Course.OVER else KINDS[diagnosed.cause]
+    finding = kind.at(f"member {diagnosed.member.name}" if diagnosed.member else "the cluster", diagnosed.evidence)
+    if kind is ETCD_UNSTABLE and diagnosed.sign in REMEDIES:
+        return replace(finding, remedy=REMEDIES[diagnosed.sign])
     return finding
 
 
-def summary_of(ailment: Ailment) -> str:
+def summary_of(diagnosed: DiagnosedCause) -> str:
     """The cause and its member, in one sentence."""
-    return _SUMMARIES[ailment.cause].format(ailment.member.name if ailment.member else "")
+    return _SUMMARIES[diagnosed.cause].format(diagnosed.member.name if diagnosed.member else "")
 
 
-def look_at(member: Vitals, cause: Cause) -> Command:
+def inspect_command(member: Vitals, cause: Cause) -> Command:
     """The command that shows more about `cause` on the host of `member`; empty if there is none."""
-    return _LOOKS.get(cause, Command(member.log_command))
+    return _INSPECT_COMMANDS.get(cause, Command(member.log_command))
 
 
 def _rule_for(cause: Cause) -> Rule:
-    def ailment(facts: Facts) -> Ailment:
-        return next(one for one in find_ailments(facts.vitals) if one.cause is cause)
+    def diagnosed(facts: Facts) -> DiagnosedCause:
+        return next(one for one in diagnose_causes(facts.vitals) if one.cause is cause)
 
     def advise(facts: Facts, proof: Finding) -> Advice:
-        if (member := ailment(facts).member) is None:
-            look = next((look_at(own, cause) for own in facts.vitals if own.is_local), NO_COMMAND)
-            if look and ailment(facts).sign is Sign.REQUESTS and not facts.sync_seconds and facts.examined_hosts == 1:
-                look = suggest(OWN, "sudo backstay doctor --probe", note="the command below measures disk latency")
-            return Decision(advice("{}{}", recovery.doctor_first(facts), proof.remedy), look)
-        look = look_at(member, cause)
+        if (member := diagnosed(facts).member) is None:
+            check = next((inspect_command(own, cause) for own in facts.vitals if own.is_local), NO_COMMAND)
+            if (
+                check
+                and diagnosed(facts).sign is Sign.REQUESTS
+                and not facts.sync_seconds
+                and facts.examined_hosts == 1
+            ):
+                check = suggest(OWN, "sudo backstay doctor --probe", note="the command below measures disk latency")
+            return Decision(advice("{}{}", recovery.doctor_first(facts), proof.remedy), check)
+        check = inspect_command(member, cause)
         if member.is_local or is_loopback(member.host):
-            return Decision(proof.remedy, look)
-        if not look or not member.host or service.is_pod_address(member.host) or "ssh" in facts.missing_programs:
+            return Decision(proof.remedy, check)
+        if not check or not member.host or service.is_pod_address(member.host) or "ssh" in facts.missing_programs:
             return Decision(proof.remedy, service.doctor_on(member.host, facts))
-        return Decision(proof.remedy, on_host(member.host, look))
+        return Decision(proof.remedy, on_host(member.host, check))
 
     return Rule(
         LINKS[cause],
@@ -114,7 +119,7 @@ def _rule_for(cause: Cause) -> Rule:
         (KINDS[cause],),
         advise,
         role=Role.DELAY,
-        summary=lambda facts: summary_of(ailment(facts)),
+        summary=lambda facts: summary_of(diagnosed(facts)),
         explains=(MEMBER_SLOW, MEMBER_LAGS),
     )
 

@@ -178,8 +178,8 @@ def expired(facts: Facts, proof: Finding) -> Advice:
         why = f"{facts.server.program} renews expired certificates on startup"
         return fragment("{}", control(facts.services, "restart", facts.server.unit), note=why)
     if facts.kind is InstallationKind.OPENSHIFT:
-        look = suggest(READ_ONLY, "sudo env KUBECONFIG={} oc get csr", _RECOVERY_KUBECONFIG)
-        return Decision("approve the nodes' pending certificate signing requests", look)
+        inspect_command = suggest(READ_ONLY, "sudo env KUBECONFIG={} oc get csr", _RECOVERY_KUBECONFIG)
+        return Decision("approve the nodes' pending certificate signing requests", inspect_command)
     outdated = [found for found in facts.certificates if found.not_after is not None and found.not_after <= facts.now]
     if not outdated and facts.expired_kubelet_certificate is not None:
         return _renew_for_kubelet(facts, facts.expired_kubelet_certificate)
@@ -295,7 +295,10 @@ def _restarts_of_outdated_pods(facts: Facts) -> tuple[Step, ...]:
 
 
 not_yet_valid = manual(
-    Link.PROCESS, "certificate-not-yet-valid", CERTIFICATE_NOT_YET_VALID, look=lambda facts: suggest(READ_ONLY, "date")
+    Link.PROCESS,
+    "certificate-not-yet-valid",
+    CERTIFICATE_NOT_YET_VALID,
+    inspect_command=lambda facts: suggest(READ_ONLY, "date"),
 )
 
 

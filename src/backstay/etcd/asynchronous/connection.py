@@ -20,9 +20,9 @@ from backstay.runtime.clock import Clock
 _READ_BYTES = 256 << 10
 
 
-async def dial(endpoint: Endpoint, options: ConnectionOptions, clock: Clock, *, patient: bool) -> Dialed:
+async def dial(endpoint: Endpoint, options: ConnectionOptions, clock: Clock, *, waits: bool) -> Dialed:
     """Connect to `endpoint`. This runs on a thread, because DNS and the TLS handshake would block the event loop."""
-    return await asyncio.to_thread(dialer.dial, endpoint, options, clock, patient=patient)
+    return await asyncio.to_thread(dialer.dial, endpoint, options, clock, waits=waits)
 
 
 class AsyncConnection:
@@ -32,7 +32,7 @@ class AsyncConnection:
         self._wire, self._session, self._authority = dialed
         self._interval_seconds = max(options.keepalive_interval_seconds, LEAST_KEEPALIVE_INTERVAL)
         self._process = os.getpid()
-        self._patience_seconds = options.keepalive_timeout_seconds
+        self._timeout_seconds = options.keepalive_timeout_seconds
         self._loop = asyncio.get_running_loop()
         self._unsent = b""
         self._is_flushing = False
@@ -138,8 +138,8 @@ class AsyncConnection:
     def _check_life(self) -> None:
         """Ping a silent server while calls are running. If it stays silent, close the connection."""
         silence = self._loop.time() - self._heard
-        if self._session.has_silent_ping and silence >= self._patience_seconds:
-            self.close(f"the server did not respond to a ping within {self._patience_seconds:g} s")
+        if self._session.has_silent_ping and silence >= self._timeout_seconds:
+            self.close(f"the server did not respond to a ping within {self._timeout_seconds:g} s")
             return
         pause = self._interval_seconds - silence
         if pause <= 0:
@@ -147,7 +147,7 @@ class AsyncConnection:
             if self._session.is_busy:
                 self._session.ping()
                 self._flush_soon()
-                pause = self._patience_seconds
+                pause = self._timeout_seconds
         self._check = self._loop.call_later(pause, self._check_life)
 
 
@@ -184,15 +184,15 @@ class AsyncRunningCall(Call):
         """Send a message. If the call has ended, `read` reports it, not this method."""
         self._connection.send(self, message, is_last=is_last)
 
-    async def read(self, patience_seconds: float | None = None) -> list[bytes]:
+    async def read(self, wait_seconds: float | None = None) -> list[bytes]:
         """The next messages, at least one; an empty list at the end. Raises `CallFailed`.
 
         If the call has no deadline, `patience_seconds` limits the time to wait for the next messages.
         """
         now = asyncio.get_running_loop().time()
-        if not await self.wait(patience_seconds if self._ends is None else self._ends - now):
+        if not await self.wait(wait_seconds if self._ends is None else self._ends - now):
             self.cancel()
-            seconds = self._seconds or patience_seconds or 0
+            seconds = self._seconds or wait_seconds or 0
             raise CallFailed(StatusCode.DEADLINE_EXCEEDED, f"no response within {seconds:g} s")
         if self._end:
             return self._at_end()

@@ -23,8 +23,8 @@ class AsyncLease(AsyncLeaseCalls):
         iteration raises the last error. If you must stop as soon as the lease may have expired, measure the time since the last
         value.
         """
-        loop, patience = asyncio.get_running_loop(), self._caller.options.watch_resume_seconds
-        ends = loop.time() + patience
+        loop, max_wait = asyncio.get_running_loop(), self._caller.options.watch_resume_seconds
+        ends = loop.time() + max_wait
         while True:
             try:
                 ttl_seconds = (await self.renew(lease_id)).TTL
@@ -37,4 +37,4 @@ class AsyncLease(AsyncLeaseCalls):
                 return
             yield ttl_seconds
             await asyncio.sleep(max(ttl_seconds / 3, REOPEN_SECONDS))
-            ends = loop.time() + patience
+            ends = loop.time() + max_wait

@@ -108,7 +108,7 @@ class AsyncSession:
 
     def on_lost(self, callback: Callable[[], object]) -> None:
         """Call `callback` once, on another task, if the lease is lost before the end of the block."""
-        Worker(partial(self._tell, callback), "backstay-lost")
+        Worker(partial(self._notify, callback), "backstay-lost")
 
     def end(self) -> None:
         """Note that the lease, or the key for which it was granted, no longer exists."""
@@ -134,7 +134,7 @@ class AsyncSession:
         for watcher in self._watchers:
             watcher.cancel()
 
-    async def _tell(self, callback: Callable[[], object]) -> None:
+    async def _notify(self, callback: Callable[[], object]) -> None:
         if await self.wait_lost():
             await call_back(callback)
 

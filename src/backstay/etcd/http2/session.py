@@ -55,7 +55,7 @@ class Call:
         self.reader = MessageReader()
         self.unread = 0
         """The size of the messages that the caller has not taken yet."""
-        self.untold = 0
+        self.unacknowledged = 0
         """The number of received bytes for which no WINDOW_UPDATE was sent yet."""
         self.has_headers = False
         self.window = 0
@@ -97,7 +97,7 @@ class Session:
         self._call_window = CALL_WINDOW
         self._largest_frame = frames.LARGEST_FRAME
         self._rest = b""
-        self._untold = 0
+        self._unacknowledged = 0
         self._headers = HeaderReader()
         self._block: tuple[int, int, bytearray] | None = None
 
@@ -183,10 +183,10 @@ class Session:
                 break
             at = end
             if kind == frames.DATA:
-                self._untold += end - start
+                self._unacknowledged += end - start
                 call = self._calls.get(stream)
                 if call is not None:
-                    call.untold += end - start
+                    call.unacknowledged += end - start
                     call.reader.take(without_padding(flags, view[start:end]))
                     receiving.add(call)
                     if flags & frames.END_STREAM:
@@ -203,9 +203,9 @@ class Session:
         for call in receiving:
             self._deliver(call)
             self._widen(call)
-        if self._untold >= _CONNECTION_WINDOW // 4:
-            self.out += frames.window_update(0, self._untold)
-            self._untold = 0
+        if self._unacknowledged >= _CONNECTION_WINDOW // 4:
+            self.out += frames.window_update(0, self._unacknowledged)
+            self._unacknowledged = 0
 
     def _handle(self, kind: int, flags: int, stream: int, payload: memoryview) -> None:
         if self._block is not None and kind != frames.CONTINUATION:
@@ -364,9 +364,9 @@ class Session:
     def _widen(self, call: Call) -> None:
         """Allow the server to send more, unless the caller still has many messages to read."""
         window = call.window or self._call_window
-        if call.untold >= window // 4 and call.unread < window and call.stream in self._calls:
-            self.out += frames.window_update(call.stream, call.untold)
-            call.untold = 0
+        if call.unacknowledged >= window // 4 and call.unread < window and call.stream in self._calls:
+            self.out += frames.window_update(call.stream, call.unacknowledged)
+            call.unacknowledged = 0
 
     def _end(self, call: Call, problem: CallFailed | None) -> None:
         del self._calls[call.stream]

@@ -116,7 +116,7 @@ class Session:
 
     def on_lost(self, callback: Callable[[], object]) -> None:
         """Call `callback` once, on another thread, if the lease is lost before the end of the block."""
-        Worker(partial(self._tell, callback), "backstay-lost")
+        Worker(partial(self._notify, callback), "backstay-lost")
 
     def end(self) -> None:
         """Note that the lease, or the key for which it was granted, no longer exists."""
@@ -142,7 +142,7 @@ class Session:
         for watcher in self._watchers:
             watcher.cancel()
 
-    def _tell(self, callback: Callable[[], object]) -> None:
+    def _notify(self, callback: Callable[[], object]) -> None:
         if self.wait_lost():
             call_back(callback)
 

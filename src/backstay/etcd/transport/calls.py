@@ -84,9 +84,9 @@ class Stream[Request: Message, Response](Iterator[Response]):
         """Wait until the next answer or the end has arrived, for at most `seconds`. Returns whether it has."""
         return bool(self._messages) or self._call.wait(seconds)
 
-    def arrived(self, patience_seconds: float | None = None) -> list[bytes]:
+    def arrived(self, wait_seconds: float | None = None) -> list[bytes]:
         """All messages that have arrived, unparsed; it waits for the first one. Raises `StopIteration` at the end."""
-        messages = self._call.read(patience_seconds)
+        messages = self._call.read(wait_seconds)
         if not messages:
             raise StopIteration
         return messages
@@ -227,7 +227,7 @@ class Caller:
                     raise link.failure  # another thread has just waited for this result
                 try:
                     with log_request(_log, f"connecting to {endpoint}"):
-                        dialed = dial(endpoint, self.options, self.clock, patient=link.was_connected and not has_choice)
+                        dialed = dial(endpoint, self.options, self.clock, waits=link.was_connected and not has_choice)
                 except PASSED_OVER as problem:
                     link.failure = after_answers(problem) if link.was_connected else problem
                     raise link.failure from problem.__cause__
@@ -271,9 +271,11 @@ class Caller:
     def _goes_round_again(self, endpoint: Endpoint | None, ends: float) -> bool:
         """Whether a call tries its endpoints again after all have failed; if so, this returns after a pause."""
         options = self.options
-        is_patient = options.waits_for_ready or (len(self._candidates(endpoint)) > 1 and not options.requires_leader)
+        waits_for_connection = options.waits_for_ready or (
+            len(self._candidates(endpoint)) > 1 and not options.requires_leader
+        )
         has_answered = any(link.was_connected for link in list(self._links.values()))
-        if not is_patient or not has_answered or time.monotonic() + _ROUND_PAUSE_SECONDS >= ends:
+        if not waits_for_connection or not has_answered or time.monotonic() + _ROUND_PAUSE_SECONDS >= ends:
             return False
         pause(_ROUND_PAUSE_SECONDS)
         return True

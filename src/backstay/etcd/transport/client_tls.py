@@ -171,5 +171,5 @@ def _check_key(credentials: Credentials, leaf: x509.Certificate, content: bytes)
 
 
 def _first_line(problem: Exception) -> str:
-    said = str(problem).partition(". See http")[0]  # without the link to the library's FAQ
-    return (said.splitlines() or [""])[0][:120]
+    text = str(problem).partition(". See http")[0]  # without the link to the library's FAQ
+    return (text.splitlines() or [""])[0][:120]

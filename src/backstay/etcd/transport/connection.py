@@ -36,11 +36,11 @@ class Connection:
         self._wire, self._session, self._authority = dialed
         self._interval_seconds = max(options.keepalive_interval_seconds, LEAST_KEEPALIVE_INTERVAL)
         self._process = os.getpid()
-        self._patience_seconds = options.keepalive_timeout_seconds
+        self._timeout_seconds = options.keepalive_timeout_seconds
         self._lock = threading.Lock()
         self._sending = threading.Lock()
         # If the server does not read, sending must not wait forever.
-        self._wire.socket.settimeout(self._interval_seconds + self._patience_seconds)
+        self._wire.socket.settimeout(self._interval_seconds + self._timeout_seconds)
         threading.Thread(target=self._read, name="backstay-connection", daemon=True).start()
 
     @property
@@ -134,9 +134,9 @@ class Connection:
         try:
             while True:
                 has_pinged = self._session.has_silent_ping
-                if not selector.select(self._patience_seconds if has_pinged else self._interval_seconds):
+                if not selector.select(self._timeout_seconds if has_pinged else self._interval_seconds):
                     if has_pinged:
-                        why = f"the server did not respond to a ping within {self._patience_seconds:g} s"
+                        why = f"the server did not respond to a ping within {self._timeout_seconds:g} s"
                         break
                     with self._lock:
                         if self._session.is_busy:
@@ -206,14 +206,14 @@ class RunningCall(Call):
         """Send a message. If the call has ended, `read` reports it, not this method."""
         self._connection.send(self, message, is_last=is_last)
 
-    def read(self, patience_seconds: float | None = None) -> list[bytes]:
+    def read(self, wait_seconds: float | None = None) -> list[bytes]:
         """The next messages, at least one; an empty list at the end. Raises `CallFailed`.
 
         If the call has no time limit of its own, `patience_seconds` limits the wait for these messages.
         """
-        if not self.wait(patience_seconds if self._ends is None else self._ends - time.monotonic()):
+        if not self.wait(wait_seconds if self._ends is None else self._ends - time.monotonic()):
             self.cancel()
-            seconds = self._seconds or patience_seconds or 0
+            seconds = self._seconds or wait_seconds or 0
             raise CallFailed(StatusCode.DEADLINE_EXCEEDED, f"no response within {seconds:g} s")
         if self._end:
             return self._at_end()

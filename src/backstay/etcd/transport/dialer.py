@@ -18,7 +18,7 @@ class Dialed(NamedTuple):
     authority: str
 
 
-def dial(endpoint: Endpoint, options: ConnectionOptions, clock: Clock, *, patient: bool) -> Dialed:
+def dial(endpoint: Endpoint, options: ConnectionOptions, clock: Clock, *, waits: bool) -> Dialed:
     """Connect within the dial timeout. With `patient`, failed attempts are repeated until the timeout.
 
     Raises `EndpointUnreachable`, `EndpointTls`, `CredentialsUnreadable` or `CredentialsInvalid`.
@@ -27,7 +27,7 @@ def dial(endpoint: Endpoint, options: ConnectionOptions, clock: Clock, *, patien
     context = client_tls.context_of(credentials, clock) if endpoint.is_tls else None
     name = client_tls.server_name(endpoint, credentials)
     try:
-        wire, session = open_wire(endpoint, context, name, seconds, patient=patient)
+        wire, session = open_wire(endpoint, context, name, seconds, waits=waits)
     except (OSError, NoGreeting) as problem:
         raise diagnosis.explain(endpoint, credentials, problem, clock) from problem
     return Dialed(wire, session, "localhost" if endpoint.is_unix else endpoint.address)

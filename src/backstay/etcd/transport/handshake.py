@@ -39,7 +39,7 @@ class NoGreeting(Exception):
 
 
 def open_wire(
-    endpoint: Endpoint, context: ssl.SSLContext | None, server_name: str, seconds: float, *, patient: bool = False
+    endpoint: Endpoint, context: ssl.SSLContext | None, server_name: str, seconds: float, *, waits: bool = False
 ) -> tuple[Wire, Session]:
     """A connection on which the server has begun to speak HTTP/2.
 
@@ -56,8 +56,8 @@ def open_wire(
         except ssl.SSLError, socket.gaierror:
             raise
         except (OSError, NoGreeting) as problem:
-            pause = next(pauses, _PAUSES[-1] if patient else None)
-            is_definite = isinstance(problem, OSError) and not patient and not _may_be_balanced(endpoint)
+            pause = next(pauses, _PAUSES[-1] if waits else None)
+            is_definite = isinstance(problem, OSError) and not waits and not _may_be_balanced(endpoint)
             if pause is None or is_definite or time.monotonic() + pause >= ends:
                 raise
         time.sleep(pause)

@@ -24,7 +24,7 @@ from backstay.formats.bbolt.reader import MAX_DEPTH, Database, open_database
 NO_ROOT = 0
 """The root page of a database if both meta pages are destroyed."""
 
-_PAGES_LOOKED_AT = 4096
+_MAX_PAGES_SCANNED = 4096
 _LEAST_AGREEING = 2
 
 
@@ -217,10 +217,10 @@ def _page(database: Database, number: int, high_water: int) -> Page:
     """The header of page `number`. Unlike `decode_page`, this accepts a leaf that is cut off by the end of the file."""
     buffer, offset = database.buffer, number * database.page_size
     if 2 <= number < high_water and offset + layout.HEADER_SIZE <= len(buffer):
-        said, flags, count, overflow = layout.PAGE_HEADER.unpack_from(buffer, offset)
+        page_number, flags, count, overflow = layout.PAGE_HEADER.unpack_from(buffer, offset)
         end = offset + (overflow + 1) * database.page_size
         table_end = offset + layout.HEADER_SIZE + count * layout.ELEMENT_SIZE
-        if said == number and flags == layout.FLAG_LEAF and end > len(buffer) >= table_end:
+        if page_number == number and flags == layout.FLAG_LEAF and end > len(buffer) >= table_end:
             return Page(buffer, number, flags, count, overflow, offset, end)
     return decode_page(buffer, number, database.page_size, high_water)
 
@@ -241,13 +241,13 @@ def _page_size(buffer: Buffer) -> int | None:
     """The page size at which the most page headers have the right page number; None if there are too few."""
     best, most = None, _LEAST_AGREEING - 1
     for page_size in layout.page_sizes():
-        numbers = range(2, min(len(buffer) // page_size, _PAGES_LOOKED_AT))
-        agreeing = sum(_says_its_number(buffer, number, page_size) for number in numbers)
+        numbers = range(2, min(len(buffer) // page_size, _MAX_PAGES_SCANNED))
+        agreeing = sum(_has_own_page_number(buffer, number, page_size) for number in numbers)
         if agreeing > most:
             best, most = page_size, agreeing
     return best
 
 
-def _says_its_number(buffer: Buffer, number: int, page_size: int) -> bool:
-    said, flags, _, _ = layout.PAGE_HEADER.unpack_from(buffer, number * page_size)
-    return said == number and flags in (layout.FLAG_BRANCH, layout.FLAG_LEAF, layout.FLAG_FREELIST)
+def _has_own_page_number(buffer: Buffer, number: int, page_size: int) -> bool:
+    page_number, flags, _, _ = layout.PAGE_HEADER.unpack_from(buffer, number * page_size)
+    return page_number == number and flags in (layout.FLAG_BRANCH, layout.FLAG_LEAF, layout.FLAG_FREELIST)

@@ -129,12 +129,12 @@ def read_container(files: HostFiles, host_path: str) -> Installation:
     service = systemd_unit.UnitService([source], "", container.variables, str(options.get("WorkingDir") or "/"))
     has_program = not container.words[0].startswith("-")  # without a program, docker cannot start the container
     typed = container.arguments_of("etcd") if has_program else container.words
-    told = {
+    configured = {
         **etcd_flags.of_image(container.image),
         **etcd_flags.of_variables(container.variables),
         **etcd_flags.of_words(typed or ()),
     }
-    found = systemd.describe(files, source, InstallationKind.CONTAINER, told, service, container=container)
+    found = systemd.describe(files, source, InstallationKind.CONTAINER, configured, service, container=container)
     run_again = tuple(_run_again(created, container, options)) if created else ()
     etcd = replace(
         found,

@@ -87,7 +87,7 @@ class Installation:
     paths: Mapping[str, Path] = frozendict()
     problem: BackstayError | None = None
     unit: str = ""
-    told_in: Path | None = None
+    configured_in: Path | None = None
     unmounted: tuple[str, ...] = ()
     mounted: tuple[str, ...] = ()
     user: str = ""
@@ -166,7 +166,7 @@ class KubernetesServer:
     database: Path | None = None
     snapshots: Path | None = None
     configuration: Path | None = None
-    told_in: Path | None = None
+    configured_in: Path | None = None
     joins: str = ""
 
     @property

@@ -98,13 +98,17 @@ def read_server(files: HostFiles, distribution: Distribution) -> Server:
     variables = _variables(distribution, service.variables if service is not None else {})
     configurations = _configurations(files, distribution, variables | etcd_flags.of_words(words))
     configured, unreadable = _read_configurations(files, configurations)
-    told = {name: value for settings in configured.values() for name, value in settings.items()}  # the last file counts
-    told |= variables | etcd_flags.of_words(words)
-    data_dir = posixpath.normpath(told.get("data-dir") or told.get("d") or distribution.usual_directory)
+    given = {
+        name: value for settings in configured.values() for name, value in settings.items()
+    }  # the last file counts
+    given |= variables | etcd_flags.of_words(words)
+    data_dir = posixpath.normpath(given.get("data-dir") or given.get("d") or distribution.usual_directory)
     sources = [*configurations, *(service.files if service is not None else ())]
     joined_in = [path for path, settings in configured.items() if "server" in settings]
     arguments = words[words.index("server") + 1 :] if words else []
-    return Server(distribution, unit, told, data_dir, sources, joined_in, unreadable, arguments, variables, bool(words))
+    return Server(
+        distribution, unit, given, data_dir, sources, joined_in, unreadable, arguments, variables, bool(words)
+    )
 
 
 def describe(files: HostFiles, server: Server) -> KubernetesServer:
@@ -119,7 +123,7 @@ def describe(files: HostFiles, server: Server) -> KubernetesServer:
         database=files.path(database) if database else None,
         snapshots=files.path(server.settings.get("etcd-snapshot-dir") or f"{server.directory}/db/snapshots"),
         configuration=files.path(server.sources[0]),
-        told_in=files.last_with(server.sources, server.data_dir)
+        configured_in=files.last_with(server.sources, server.data_dir)
         if server.settings.keys() & {"data-dir", "d"}
         else None,
         joins=server.joins,
@@ -150,16 +154,16 @@ def read_etcd(files: HostFiles, server: Server) -> Installation:
 
 def read_external_etcd(files: HostFiles, server: Server) -> Installation:
     """The external etcd that --datastore-endpoint names."""
-    told = server.settings
-    pair = Pair(told.get("datastore-certfile", ""), told.get("datastore-keyfile", ""))
+    configured = server.settings
+    pair = Pair(configured.get("datastore-certfile", ""), configured.get("datastore-keyfile", ""))
     choice = credentials.choose(
-        files, told.get("datastore-cafile", ""), [pair] if pair.certificate and pair.key else []
+        files, configured.get("datastore-cafile", ""), [pair] if pair.certificate and pair.key else []
     )
     return Installation(
         kind=InstallationKind.EXTERNAL,
         name="",
         found_in=files.path(server.directory),
-        client_urls=tuple(url.strip() for url in told["datastore-endpoint"].split(",") if url.strip()),
+        client_urls=tuple(url.strip() for url in configured["datastore-endpoint"].split(",") if url.strip()),
         credentials=choice.credentials,
         problem=choice.problem,
         unit=server.unit,

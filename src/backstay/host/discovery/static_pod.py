@@ -46,7 +46,7 @@ def read_etcd(files: HostFiles, host_path: str, kind: InstallationKind) -> Insta
         flags=settings,
         paths=etcd_flags.paths(files, on_host),
         problem=choice.problem,
-        told_in=files.last_with(sources, on_host.get("data-dir", host_path)),
+        configured_in=files.last_with(sources, on_host.get("data-dir", host_path)),
         unmounted=_unmounted(outside, container, files),
         user=container.user,
         group=container.group,

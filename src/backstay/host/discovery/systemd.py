@@ -64,26 +64,26 @@ def read_unit(files: HostFiles, host_path: str) -> Installation:
     words: Sequence[str] | None = (
         service.arguments_of("etcd") if container is None else container.arguments_of("etcd") or container.words
     )
-    told = k0s_snap.settings_from_command(files, service.words)
-    if words is None and told is None:
+    configured = k0s_snap.settings_from_command(files, service.words)
+    if words is None and configured is None:
         raise ValueError("the systemd unit's ExecStart= does not run etcd")
     if container is not None:
         variables = dict(container.variables)
         for path in environment_files(service.words):
             variables = {**variables_of(files.read(path)), **variables}
         service = replace(service, variables=variables, files=[*service.files, *environment_files(service.words)])
-    typed, told_by_variables = etcd_flags.of_words(words or ()), etcd_flags.of_variables(service.variables)
+    typed, from_environment = etcd_flags.of_words(words or ()), etcd_flags.of_variables(service.variables)
     unit = posixpath.basename(host_path) if is_unit else UNIT  # systemd generates a unit for each init script
     has_systemd = is_unit or files.is_present(_RUNNING)
     kind = InstallationKind.SYSTEMD if has_systemd else InstallationKind.SETTINGS_FILE
-    found = describe(files, host_path, kind, told or {**told_by_variables, **typed}, service, unit, container)
+    found = describe(files, host_path, kind, configured or {**from_environment, **typed}, service, unit, container)
     named = (word for word in service.words if posixpath.basename(word) == "etcd" and " " not in word)
     program = next(named, "") if container is None else ""
     in_shell = next((path for word in service.words if (path := command_lines.output_of(word))), "")
     return replace(
         found,
         typed=frozenset(typed),
-        set_twice=tuple(sorted(typed.keys() & told_by_variables.keys())) if "config-file" not in found.flags else (),
+        set_twice=tuple(sorted(typed.keys() & from_environment.keys())) if "config-file" not in found.flags else (),
         program=files.path(program) if program else None,
         is_enabled=systemd_unit.is_enabled(files, unit) or not is_unit,
         is_store=command_lines.serve_arguments(service.words) is not None,
@@ -171,7 +171,7 @@ def describe(
         settings.setdefault("trusted-ca-file", authority)
     name = settings.get("name", etcd_flags.DEFAULT_NAME)
     named = {flag: settings[flag] for flag in etcd_flags.PATHS if settings.get(flag)}
-    told = named.setdefault("data-dir", f"{name}.etcd")
+    configured = named.setdefault("data-dir", f"{name}.etcd")
     outside = {flag: on_host(path) for flag, path in named.items()}
     paths = {flag: path or named[flag] for flag, path in outside.items()}
     choice = credentials.of_server(files, paths, [own] if own.certificate and own.key else [])
@@ -186,7 +186,7 @@ def describe(
         paths=etcd_flags.paths(files, paths),
         problem=choice.problem,
         unit=unit,
-        told_in=(files.last_with(sources, paths["data-dir"]) or files.last_with(sources, told))
+        configured_in=(files.last_with(sources, paths["data-dir"]) or files.last_with(sources, configured))
         if "data-dir" in settings
         else None,
         unmounted=tuple(flag for flag, path in outside.items() if path is None),

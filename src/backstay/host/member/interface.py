@@ -245,7 +245,7 @@ def obstacle_of(unknown: Unknown) -> Obstacle:
     """The obstacle for an action that must not be taken while something is unknown."""
     return Obstacle(
         why=f"could not determine {unknown.what}: {unknown.why}",
-        remedy=f"check with `{unknown.look}`" if unknown.look else "check this manually",
+        remedy=f"check with `{unknown.inspect_command}`" if unknown.inspect_command else "check this manually",
     )
 
 

@@ -40,7 +40,7 @@ def unknown_owner(process: Process, why: str) -> Unknown:
     return Unknown(
         what=f"whether process {process.pid} is part of this host's control plane",
         why=why,
-        look=suggest(READ_ONLY, "ps -o pid,cgroup,args -ww -p {}", process.pid),
+        inspect_command=suggest(READ_ONLY, "ps -o pid,cgroup,args -ww -p {}", process.pid),
     )
 
 

@@ -43,7 +43,7 @@ lazy from backstay.policy.plain_retention import Retention
 lazy from backstay.repository.points.selection import choose_point
 lazy from backstay.resolve.change_lock import opened_for_change
 
-_PATIENCE_SECONDS = 120.0
+_WAIT_SECONDS = 120.0
 """How long a further place may take to list its backups. A share that hangs must not hide the other places."""
 _FEW_RETRIES = RetryPolicy(attempts=2, total_seconds=10)
 
@@ -106,12 +106,12 @@ class AllCopies:
     def backups(self) -> list[Backup]:
         """The backups in all states, oldest first. A repository whose list of backups is damaged has failed."""
 
-        def sound_copies(place: Place) -> list[BackupCopy]:
+        def intact_copies(place: Place) -> list[BackupCopy]:
             if isinstance(place, RepositoryPlace):
-                place.catalogue.require_sound()
+                place.catalogue.require_intact()
             return place.copies()
 
-        return self.match(self.read(sound_copies).values())
+        return self.match(self.read(intact_copies).values())
 
     def match(self, places: Iterable[Sequence[BackupCopy]]) -> list[Backup]:
         """The backups of the chosen cluster, given the copies in each place."""
@@ -181,7 +181,7 @@ class AllCopies:
         first, *others = self._answering()
         jobs = {name: partial(self.work_in, name, work) for name in others}
         results = self._attempt(first, partial(self.work_in, first, work, accepts_remains=accepts_remains))
-        for name, result in ThreadedWorkers().work(jobs, _PATIENCE_SECONDS).items():
+        for name, result in ThreadedWorkers().work(jobs, _WAIT_SECONDS).items():
             if isinstance(result, errors.BackstayError):
                 self.failures[name] = result
             else:

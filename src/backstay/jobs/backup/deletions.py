@@ -9,7 +9,7 @@ from pathlib import Path
 
 from backstay import errors
 from backstay.backups.agent.journal import RunJournal
-from backstay.backups.deletions.look import DeletionWatch, is_remembered
+from backstay.backups.deletions.scanner import DeletionWatch, is_remembered
 from backstay.config.model import Cluster, Form
 from backstay.durable import LocalDisk
 from backstay.etcd.connection_options import ConnectionOptions
@@ -34,17 +34,17 @@ _ANSWER_SECONDS = 5.0
 Connect = Callable[[], ConnectionOptions]
 
 
-def look_at_etcd(watch: DeletionWatch, cluster: Cluster, state: Path, connect: Connect) -> str:
+def scan_for_deletions(watch: DeletionWatch, cluster: Cluster, state: Path, connect: Connect) -> str:
     """Bring `watch` up to date. Returns why that has failed, or nothing: no failure here may cost a backup or a status."""
 
-    def look() -> None:
+    def scan() -> None:
         memory = RunJournal(state, cluster.name, LocalDisk(), cluster.places).load()
         with Client(
             replace(connect(), dial_timeout_seconds=_DIAL_SECONDS, command_timeout_seconds=_ANSWER_SECONDS)
         ) as client:
-            watch.look(client, SystemClock().now(), memory.newest_backup, cluster.max_key_loss)
+            watch.scan(client, SystemClock().now(), memory.newest_backup, cluster.max_key_loss)
 
-    if (problem := outcome(look)) is None:
+    if (problem := outcome(scan)) is None:
         return ""
     _log.info("etcd was not checked for deletions: %s", describe_failure(problem))
     return problem.what
@@ -57,7 +57,7 @@ def note_deletions(cluster: Cluster, state: Path, connect: Connect) -> None:
     try:
         with RunJournal(state, cluster.name, LocalDisk()).lock():
             watch = DeletionWatch(state, cluster.name)
-            look_at_etcd(watch, cluster, state, connect)
+            scan_for_deletions(watch, cluster, state, connect)
             watch.store()
     except errors.BackstayError as problem:
         _log.info("deletions are deferred to the next run: %s", describe_failure(problem))
@@ -80,7 +80,7 @@ def deletion_summary(
         return None
 
     connect = partial(reach_configured, cluster, access, connection)
-    not_compared = look_at_etcd(watch, cluster, access.state_directory, connect)
+    not_compared = scan_for_deletions(watch, cluster, access.state_directory, connect)
     now = SystemClock().now()
     since = max(as_time(watch.inventory.since), now - EXTRA_KEPT)
     deletions = still_saved(watch.log.deletions, cluster, access)

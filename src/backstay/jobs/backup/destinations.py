@@ -48,7 +48,7 @@ lazy from backstay.repository.notes.releases import read_releases
 type ConfiguredCopy = RepositoryCopy | PlainCopy
 
 ATTEMPTS = 3
-LONGEST_PATIENCE_SECONDS = 60.0
+MAX_TIMEOUT_SECONDS = 60.0
 
 _ACCEPTED = "a person has accepted this loss while the repository was away"
 
@@ -111,7 +111,7 @@ class Wiring:
         self, cluster: Cluster, entry: RepositoryEntry, storage: CopyStorage, promise: Promised
     ) -> ConfiguredCopy:
         # Limit the time that a run waits for one storage. Otherwise the next run, and with it all copies, would be late.
-        seconds = min(LONGEST_PATIENCE_SECONDS, promise.copy_timeout.total_seconds() / 4)
+        seconds = min(MAX_TIMEOUT_SECONDS, promise.copy_timeout.total_seconds() / 4)
         retry_policy = RetryPolicy(attempts=ATTEMPTS, total_seconds=seconds)
         if entry.form is Form.PLAIN:
 

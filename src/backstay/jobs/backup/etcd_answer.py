@@ -59,7 +59,7 @@ class EtcdAnswer(NamedTuple):
     """How many runs in a row have found an outage, with this one."""
 
     @property
-    def is_sound(self) -> bool:
+    def is_intact(self) -> bool:
         """Whether each endpoint serves, and has no alarm."""
         return all(answer.health is Health.SERVES for answer in self.own)
 

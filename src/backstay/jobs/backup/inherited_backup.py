@@ -95,7 +95,7 @@ def release_continued(
 
     A backup that is held for a break, or that cannot be read, stays as it is. Raises the errors of the storage.
     """
-    catalogue = read_catalogue(repository).require_sound()
+    catalogue = read_catalogue(repository).require_intact()
     held = {point for hold in open_breaks(repository) for point in hold.points}
     waiting = uncompared_points(repository, catalogue) - held
 

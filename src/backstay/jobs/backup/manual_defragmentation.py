@@ -13,7 +13,7 @@ from backstay.resolve.repositories import Access
 from backstay.runtime.clock import Clock
 from backstay.telemetry import Reporter
 lazy from backstay.backups.agent.alerts import DEFRAGMENTATION, Alarm, alert_file
-lazy from backstay.backups.agent.problems import Trouble
+lazy from backstay.backups.agent.problems import ProblemSet
 lazy from backstay.config.parser import load
 
 
@@ -44,4 +44,4 @@ def recorded_defragmentation(
             None, alert_file(state, cluster.name, DEFRAGMENTATION), cluster.name, LocalDisk(), DEFRAGMENTATION
         )
         if alarm.last.present.problems:
-            alarm.note(Trouble(), clock.now())  # the next run sends the message
+            alarm.note(ProblemSet(), clock.now())  # the next run sends the message

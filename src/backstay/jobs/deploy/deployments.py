@@ -6,7 +6,7 @@ from backstay import errors
 from backstay.backups.deploy.deployment import (
     Deployment,
     longest_run,
-    minutes_between_looks,
+    minutes_between_runs,
     service_namespace,
     timing_of,
 )
@@ -47,7 +47,7 @@ def deployment_from(
     state = state or str(configuration.state_dir or default_state or machine.system_state())
     configured_metrics = PurePosixPath(configuration.metrics_dir) if configuration.metrics_dir else None
     rpo, schedule = chosen.tier.rpo.length, chosen.tier.schedule
-    minutes = minutes_between_looks(promise.interval, rpo) if schedule is None else timing_of(schedule.cron)[0]
+    minutes = minutes_between_runs(promise.interval, rpo) if schedule is None else timing_of(schedule.cron)[0]
     return Deployment(
         cluster=chosen.name,
         configuration=text,

@@ -122,8 +122,8 @@ def _back_up_cluster(
             options, tools.spill, state=access.state_directory, clock=tools.clock, progress=tools.progress
         ) as source:
             tools.progress.begin("backing up the recovered cluster", None)
-            patience = _LEAST_SECONDS + source.saved.size / _SLOW_BYTES_PER_SECOND
-            results = ThreadedWorkers().work({copy.name: partial(store, copy, source) for copy in copies}, patience)
+            max_wait = _LEAST_SECONDS + source.saved.size / _SLOW_BYTES_PER_SECOND
+            results = ThreadedWorkers().work({copy.name: partial(store, copy, source) for copy in copies}, max_wait)
     finally:
         tools.progress.finish()
     return RecoveryBackup(

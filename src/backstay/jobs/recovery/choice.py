@@ -463,9 +463,9 @@ def _once_each(candidates: Sequence[Candidate], named: Found | None) -> list[Can
         identity = (
             (candidate.id, candidate.kind, candidate.revision) if candidate.lineage else os.path.abspath(candidate.name)
         )
-        twin = first.setdefault(identity, candidate)
-        twin.id = twin.id or candidate.id
-        twin.is_held |= candidate.is_held
+        equivalent = first.setdefault(identity, candidate)
+        equivalent.id = equivalent.id or candidate.id
+        equivalent.is_held |= candidate.is_held
     return list(first.values())
 
 

@@ -46,7 +46,7 @@ from backstay.runtime.workers import ThreadedWorkers
 from backstay.telemetry import SilentReporter
 lazy from backstay.jobs.backup.destinations import ConfiguredCopy, Wiring, promised_to
 lazy from backstay.jobs.status.configured import cluster_status
-lazy from backstay.jobs.status.remembered import remembered_troubles
+lazy from backstay.jobs.status.remembered import remembered_problems
 
 _BREAKS_SECONDS = 6.0
 
@@ -147,7 +147,7 @@ def search_for(
         read_breaks=partial(_proven_breaks, cluster, access, host) if cluster else tuple,
         read_released=partial(_ask_copies, cluster, access, host, methodcaller("released")) if cluster else tuple,
         counts_since=partial(_counts_since, cluster, access, host),
-        read_troubles=partial(_read_troubles, places, last_backups, access, host),
+        read_problems=partial(_read_problems, places, last_backups, access, host),
     )
     if cluster is None:
         return search
@@ -207,16 +207,16 @@ def _counts_since(cluster: Cluster | None, access: Access, host: Host, time: dat
         yield from _ask_copies(cluster, access, host, methodcaller("key_counts", time))
 
 
-def _read_troubles(
+def _read_problems(
     places: ConfiguredBackups, last_backups: Iterable[LastBackup], access: Access, host: Host
 ) -> tuple[Finding, ...]:
     """With a configuration, a place that it no longer names was given up."""
     if (cluster := places.cluster) is None:
-        return remembered_troubles(last_backups, access, host)
+        return remembered_problems(last_backups, access, host)
     wiring = replace(Wiring.of(access, SilentReporter()), reads_only_new=True)
     silence = errors.StorageUnreachable("the file server is not responding")
     silent = dict.fromkeys(silent_repositories(cluster, host), silence)
-    return cluster_status(cluster, promised_to(cluster), wiring, unreachable=silent).troubles
+    return cluster_status(cluster, promised_to(cluster), wiring, unreachable=silent).problems
 
 
 def _before_upgrade(cluster: Cluster | None, access: Access) -> tuple[LastBackup, ...]:

@@ -20,7 +20,7 @@ from backstay.verdict.description import describe
 from backstay.verdict.verdicts import Healthy
 
 
-class Outcome(NamedTuple):
+class RecoverySummary(NamedTuple):
     """What the record says about finished work. `seconds` is the time until the cluster was ready."""
 
     result: str
@@ -30,7 +30,7 @@ class Outcome(NamedTuple):
 class Ending(Protocol):
     """The hosts on which a recovery ends."""
 
-    def outcome_of(self, report: Any) -> Outcome | None:
+    def outcome_of(self, report: Any) -> RecoverySummary | None:
         """None for work that is no event of the cluster."""
 
     def record(self, entry: Entry) -> None:
@@ -56,15 +56,15 @@ def carry_out[Report](work: Callable[[], Report], ending: Ending, clock: Clock) 
     return ending.finish(report)
 
 
-def outcome_of(report: object) -> Outcome | None:
+def outcome_of(report: object) -> RecoverySummary | None:
     """The outcome of the report of one host."""
     match report:
         case RecoverReport():
-            return Outcome(OK, report.seconds_to_ready)
+            return RecoverySummary(OK, report.seconds_to_ready)
         case JoinReport():
-            return Outcome(JOINED, report.seconds_to_ready)
+            return RecoverySummary(JOINED, report.seconds_to_ready)
         case RollbackReport():
-            return Outcome(ROLLED_BACK)
+            return RecoverySummary(ROLLED_BACK)
     return None
 
 
@@ -93,7 +93,7 @@ class HostEnding:
         self._here = here
         self._host = here.tools.host
 
-    def outcome_of(self, report: Any) -> Outcome | None:
+    def outcome_of(self, report: Any) -> RecoverySummary | None:
         """None for a host that stands by, and for a removed member."""
         return outcome_of(report)
 

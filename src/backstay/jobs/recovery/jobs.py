@@ -16,9 +16,9 @@ from backstay.recover import (
     RecoverReport,
     RollbackReport,
     StandByPlan,
-    look_again,
     plan_leave,
     plan_stand_by,
+    refresh_facts,
     refuse_unasked,
 )
 from backstay.recover.bootstrap import new_data
@@ -62,7 +62,7 @@ class BootstrapJob:
                 raise BackupUnreadable(f"{choice.name} cannot be restored: {built}")
             raise built
         if plan.is_built or has_asked:
-            refuse_unasked(look_again(facts, tools.clock), typed, options.gone)
+            refuse_unasked(refresh_facts(facts, tools.clock), typed, options.gone)
         saved_pki = options.lockout.saved if plan.pki.stores_keys else None
         recovery = self.here.recovery.with_unpacking(options.unpacking)
         return recovery.begin(plan, facts.source, choice.local.fetched, built, saved_pki)

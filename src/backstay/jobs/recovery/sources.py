@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 from backstay import errors
 from backstay.backups.companions.paths import encryption_configurations
-from backstay.backups.deletions.look import read_log
+from backstay.backups.deletions.scanner import read_log
 from backstay.blobs.wrappers.retry import RetryPolicy
 from backstay.config.model import Cluster, Form
 from backstay.crypto.key_slots import AgeIdentity
@@ -77,7 +77,7 @@ from backstay.telemetry import Progress, Reporter
 from backstay.verdict.source_options import SourceOptions
 
 _NEVER = datetime.min.replace(tzinfo=UTC)
-_IMPATIENT = RetryPolicy(attempts=3, total_seconds=30.0)
+_SHORT_RETRY = RetryPolicy(attempts=3, total_seconds=30.0)
 """For a search: the control plane is down, and another source may be as good."""
 
 
@@ -232,7 +232,7 @@ class RecoverySources(Closing):
         return [] if is_configured else self._unreachable(location, location, problem)
 
     def _listed_at(self, location: str) -> list[Candidate]:
-        repository = self._repository(location, self._sources.access, _IMPATIENT)
+        repository = self._repository(location, self._sources.access, _SHORT_RETRY)
         names = {backups[-1].cluster for backups in self.own_backups}
         points = [point for point in read_catalogue(repository).points if point.cluster in names]
         return list(self._backups(location, repository, points, self._sources.access).candidates())
@@ -273,7 +273,7 @@ class RecoverySources(Closing):
             raise
         catalogue = read_catalogue(repository)
         if not (at and catalogue.is_named(at)):
-            catalogue.require_sound()
+            catalogue.require_intact()
         points: Sequence[Manifest] = catalogue.of_cluster(sources.cluster)
         if configured is not None and not sources.cluster and not at:
             points = _of_cluster(points, configured.name)
@@ -336,7 +336,7 @@ class RecoverySources(Closing):
         entry = place.named.entry
         if entry.form is Form.PLAIN:
             store = self._opened.enter_context(
-                opened_store(entry.location, self._access(place), _IMPATIENT, read_only=True)
+                opened_store(entry.location, self._access(place), _SHORT_RETRY, read_only=True)
             )
             return list(snapshot_files.find_plain_copies(store, entry.location, place.cluster, self.unpacking))
         clusters, damage = self._clusters_in(place)
@@ -346,7 +346,7 @@ class RecoverySources(Closing):
     def _clusters_in(self, place: _Place) -> tuple[list[Backups], Sequence[BackstayError]]:
         """The backups of each cluster at `place` that may be this host's, and the damage in the list of backups."""
         entry, access = place.named.entry, self._access(place)
-        repository = self._repository(entry.location, access, _IMPATIENT)
+        repository = self._repository(entry.location, access, _SHORT_RETRY)
         catalogue = read_catalogue(repository)
         is_shared = len(place.named.configuration.clusters_of(entry.name)) > 1
         points = catalogue.of_cluster(place.cluster) if is_shared else catalogue.points

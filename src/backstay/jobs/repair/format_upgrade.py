@@ -46,7 +46,7 @@ def plan_upgrade(repository: Repository, access: Access) -> FormatUpgrade:
 
     That damage may be a lost trust document. The new one would take its number, and hide that a revocation is gone.
     """
-    last_backups = {point.writer: point.time for point in read_catalogue(repository).require_sound().points}
+    last_backups = {point.writer: point.time for point in read_catalogue(repository).require_intact().points}
     writers = (writer for writer in repository.trust.writers if writer.revoked is None)
     hosts = tuple(WritingHost(writer, last_backups.get(writer.key)) for writer in writers)
     plan = FormatUpgrade(location=repository.store.location, before=repository.format, after=NEWEST_FORMAT, hosts=hosts)

@@ -172,7 +172,7 @@ class Repair:
             if cluster is not None and (point.id in new or not replaced.isdisjoint(names)):
                 findings += lock_again(repository, point, named.entry.retention(cluster.tier), now=self._clock.now())
         if self._planned.plan.changes_anything or new:
-            findings += lock_held(repository, self._clock.now(), anew=True)
+            findings += lock_held(repository, self._clock.now(), renew_all=True)
         self.result.warnings += dict.fromkeys(finding.sentence for finding in findings)
 
     def _replace_lost_proofs(self, repository: Repository) -> None:
@@ -198,7 +198,7 @@ class Repair:
     def _verify_again(self, repository: Repository) -> None:
         """Test the new backups, and those whose last verification failed. `status` shows the stored results."""
         state_of(self._access, repository).lend_epochs(repository)
-        catalogue = read_catalogue(repository).require_sound()
+        catalogue = read_catalogue(repository).require_intact()
         new = {point.id for point in filter(None, (*self.result.transferred, self.result.full_backup))}
         failed = unresolved_failures(read_facts(repository))
         points = [point for point in catalogue.points if point.id in new or point.id in failed]

@@ -25,9 +25,9 @@ from backstay.backups.agent.journal import CORRUPT, CopyMemory, RunJournal, RunM
 from backstay.backups.agent.objectives import Promised
 from backstay.backups.agent.problems import Problem
 from backstay.backups.agent.repository_destination import RepositoryCopy
+from backstay.backups.agent.run_problems import host_problems
 from backstay.backups.agent.status import ClusterStatus, judge
 from backstay.backups.agent.status_facts import CopyStatus, FailedAttempts, HostState
-from backstay.backups.agent.troubles import host_problems
 from backstay.backups.agent.undelivered_alerts import read_undelivered
 from backstay.backups.archive import status_files
 from backstay.backups.archive.status_files import present_problems

@@ -22,12 +22,12 @@ from backstay.runtime.workers import outcome
 from backstay.telemetry import SilentReporter
 
 
-def remembered_troubles(last_backups: Iterable[LastBackup], access: Access, host: Host) -> tuple[Finding, ...]:
+def remembered_problems(last_backups: Iterable[LastBackup], access: Access, host: Host) -> tuple[Finding, ...]:
     """The troubles that `status` shows for the place of each of this host's `last_backups`."""
-    return tuple(finding for last in last_backups for finding in _troubles(last, access, host))
+    return tuple(finding for last in last_backups for finding in _current_problems(last, access, host))
 
 
-def _troubles(last: LastBackup, access: Access, host: Host) -> Iterator[Finding]:
+def _current_problems(last: LastBackup, access: Access, host: Host) -> Iterator[Finding]:
     folder = Path(last.location.removeprefix("file://"))
     if not folder.is_absolute():  # the options and the credentials of a remote storage are not remembered
         check = advice("check it with `backstay status REPO`, or add it to backstay.toml")
@@ -45,7 +45,7 @@ def _troubles(last: LastBackup, access: Access, host: Host) -> Iterator[Finding]
         "mount the backup location; if you no longer use that location, delete the directory "
         f"{last.path.parent if last.path else ''}"
     )
-    for finding in (finding for status in statuses for finding in status.troubles):
+    for finding in (finding for status in statuses for finding in status.problems):
         yield replace(finding, remedy=forget) if finding.code == COPY_UNREACHABLE.code else finding
 
 

@@ -15,7 +15,7 @@ from typing import NamedTuple
 from backstay import errors
 from backstay.backups.agent.copy_state import build_state
 from backstay.backups.agent.destination import CopyState
-from backstay.backups.agent.report import Report, make_report, with_recorded_troubles
+from backstay.backups.agent.report import Report, make_report, with_recorded_problems
 from backstay.backups.agent.repository_destination import RepositoryCopy
 from backstay.backups.agent.repository_state import latest_of, read_heads
 from backstay.backups.agent.status import judge
@@ -90,7 +90,7 @@ def repository_reports(
             statuses = [judge(name, None, [unconfigured_copy(location, glances[name])], now) for name in records]
             return [
                 make_report(
-                    with_recorded_troubles(status, checked),
+                    with_recorded_problems(status, checked),
                     {location: record},
                     period.since,
                     checked=checked,
@@ -124,7 +124,7 @@ def _of_cluster(period: ReportPeriod, cluster: Cluster, wiring: Wiring) -> Repor
         return make_report(status, records, period.since, recorded_promise(cluster, promise), until=period.until)
     states = failures | {name: reading.glance for name, reading in readings.items()}
     copies = [copy_status(copy, states[copy.name]) for copy in promise_of(cluster).copies]
-    status = with_recorded_troubles(replace(judge(cluster.name, None, copies, now), config=wiring.config), checked)
+    status = with_recorded_problems(replace(judge(cluster.name, None, copies, now), config=wiring.config), checked)
     return make_report(status, records, period.since, recorded_promise(cluster, promise), checked, period.until)
 
 

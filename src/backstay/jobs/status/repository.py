@@ -41,9 +41,9 @@ def read_status(
     """All clusters with backups in one repository, without their promises. The caller judges those in `without`."""
     now = SystemClock().now()
     with opened_repository(location, access, reporter, reads_only_new=True) as repository:
-        catalogue, facts = read_catalogue(repository).require_sound(), read_facts(repository)
+        catalogue, facts = read_catalogue(repository).require_intact(), read_facts(repository)
         state = state_of(access, repository)
-        told = notice(repository, catalogue, state.own_marks(), confirmed_marks(access.state_directory))
+        reported = notice(repository, catalogue, state.own_marks(), confirmed_marks(access.state_directory))
         going = read_marked_points(repository, catalogue)
         configured = with_entry_of(location, access)
         found = []
@@ -61,4 +61,4 @@ def read_status(
             )
             copy = unconfigured_copy(location, repository_state(repository, catalogue, facts, host, now))
             found.append(judge(name, None, [copy], now))
-    return RepositoryStatus(found, catalogue, told)
+    return RepositoryStatus(found, catalogue, reported)

@@ -34,7 +34,7 @@ from backstay.repository.record.entries import OK
 from backstay.resolve.host_root import host_root
 from backstay.resolve.known_keys import KnownKeys
 from backstay.resolve.point_in_time import period_of_opened
-from backstay.telemetry.details import tell_detail
+from backstay.telemetry.details import log_detail
 from backstay.text.escapes import escaped
 lazy from backstay.jobs.undelete.restore_record import record_restore
 
@@ -241,7 +241,7 @@ class RestoreJob:
             restore = selection.new_restore()
             whole = restore.plan()
         except errors.BackstayError as problem:  # a user may have rights in one namespace only
-            tell_detail(f"cannot plan a restore of the other objects affected by the incident: {problem.what}")
+            log_detail(f"cannot plan a restore of the other objects affected by the incident: {problem.what}")
             return None
         if not (beyond := steps_beyond(plan, whole)) or not covers(whole, plan):
             return None

@@ -84,7 +84,7 @@ class KeptObjects:
         location, _, access = named
         cache = copy.sources.cache_directory(access)
         with opened_repository(location, access, self._reporter, read_only=True, cache=cache) as repository:
-            points = read_catalogue(repository).require_sound().of_cluster(copy.sources.cluster)
+            points = read_catalogue(repository).require_intact().of_cluster(copy.sources.cluster)
             choose_point(repository, points, LATEST)  # refuses an empty repository, and several clusters
             timeline = Timeline(repository, points)
             readable = [point for point in points if not timeline.is_locked(point)]

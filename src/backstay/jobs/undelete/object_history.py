@@ -190,7 +190,7 @@ def _read_copy(
         RecentHistory(sources_of_cluster(sources, source), settings, keys) as recent,
     ):
         catalogue = read_catalogue(repository)
-        points = (catalogue if sources.in_part else catalogue.require_sound()).of_cluster(sources.cluster)
+        points = (catalogue if sources.in_part else catalogue.require_intact()).of_cluster(sources.cluster)
         choose_point(repository, points, LATEST)  # refuses an empty repository, and several clusters
         reader = _HistoryReader(repository, points, settings, keys)
         live = recent.live  # it may ask for a password

@@ -520,7 +520,7 @@ def state_search(
         location, access, reporter, read_only=True, may_pin=sources.may_pin, cache=cache
     ) as repository:
         catalogue = read_catalogue(repository)
-        catalogue.require_sound()
+        catalogue.require_intact()
         points = catalogue.of_cluster(sources.cluster)
         choose_point(repository, points, LATEST)  # refuses an empty repository, and several clusters
         warn_of_breaks(repository, access, sources.cluster, reporter, with_deletions=False)

@@ -31,7 +31,7 @@ from backstay.resolve.recent_history import RecentHistory, sources_of_cluster
 from backstay.resolve.sources import find_repository
 from backstay.sources.open import LIVE
 from backstay.telemetry import Reporter, SilentReporter
-from backstay.telemetry.details import tell_detail
+from backstay.telemetry.details import log_detail
 from backstay.text.escapes import escaped
 from backstay.text.times import moment_text
 from backstay.text.values import Revision, span_text
@@ -176,7 +176,7 @@ class StateFinder:
             ):
                 choice = choose(search)
         except errors.BackstayError as problem:  # the user has named the state, and needs no search
-            tell_detail(f"cannot determine what was deleted or changed after this restore point: {problem.what}")
+            log_detail(f"cannot determine what was deleted or changed after this restore point: {problem.what}")
             return typed
         for state in (choice.likely, *choice.alternatives, *choice.other_versions):
             if state.accident and _is_state_before(state, at):
@@ -198,7 +198,7 @@ class StateFinder:
             with whole.open(self._source, SilentReporter()) as objects, self._caller.reporter.waiting(_SEARCHING):
                 return revoked_after(Losses(objects, scope), Revision(revision))
         except errors.BackstayError as problem:  # opening the state reports a revision that cannot be read
-            tell_detail(f"cannot determine what was deleted or changed after this restore point: {problem.what}")
+            log_detail(f"cannot determine what was deleted or changed after this restore point: {problem.what}")
             return frozenset()
 
     def _command_for(self, copy: Copy, selection: Command, state: WholeState) -> Command:
@@ -305,7 +305,7 @@ class StateFinder:
             source, sources = state.recent_source or backup, replace(sources, cluster="")
         if state.at:
             reporting.note(f"using {_in_short(state, now)}")
-            tell_detail(f"restore point: {_describe(state)}")
+            log_detail(f"restore point: {_describe(state)}")
         warnings = list(self._lacks(state, backup))
         if state.gap is not None:
             if state.accident:

@@ -124,11 +124,11 @@ def _ask(plugin: Plugin, environment: Mapping[str, str]) -> Mapping[str, object]
     spec: dict[str, object] = {"interactive": False}
     if plugin.cluster is not None:
         spec["cluster"] = plugin.cluster
-    told = {"apiVersion": plugin.api_version, "kind": "ExecCredential", "spec": spec}
+    exec_info = {"apiVersion": plugin.api_version, "kind": "ExecCredential", "spec": spec}
     try:
         ended = subprocess.run(
             [plugin.command, *plugin.arguments],
-            env={**environment, **dict(plugin.variables), "KUBERNETES_EXEC_INFO": json.dumps(told, default=str)},
+            env={**environment, **dict(plugin.variables), "KUBERNETES_EXEC_INFO": json.dumps(exec_info, default=str)},
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,  # its stderr goes to the user, who may have to log in again
             timeout=_PLUGIN_SECONDS,

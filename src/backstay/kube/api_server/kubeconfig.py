@@ -237,21 +237,21 @@ def _pem(entry: Mapping[str, Any], name: str) -> str:
 def _plugin(entry: object, server: str, authority: str, cluster: Mapping[str, Any]) -> Plugin | None:
     if not isinstance(entry, dict):
         return None
-    told: dict[str, Any] | None = None
+    cluster_info: dict[str, Any] | None = None
     if entry.get("provideClusterInfo"):
-        told = {"server": server, "insecure-skip-tls-verify": bool(cluster.get("insecure-skip-tls-verify"))}
+        cluster_info = {"server": server, "insecure-skip-tls-verify": bool(cluster.get("insecure-skip-tls-verify"))}
         if authority:
-            told["certificate-authority-data"] = base64.b64encode(authority.encode()).decode()
-        told |= {name: cluster[name] for name in ("tls-server-name", "proxy-url") if cluster.get(name)}
+            cluster_info["certificate-authority-data"] = base64.b64encode(authority.encode()).decode()
+        cluster_info |= {name: cluster[name] for name in ("tls-server-name", "proxy-url") if cluster.get(name)}
         for extension in _listed(cluster.get("extensions")):
             if extension.get("name") == _EXTENSION:
-                told["config"] = extension.get("extension")
+                cluster_info["config"] = extension.get("extension")
     return Plugin(
         str(entry.get("apiVersion") or ""),
         str(entry.get("command") or ""),
         tuple(str(argument) for argument in entry.get("args") or ()),
         tuple((str(variable.get("name")), str(variable.get("value"))) for variable in _listed(entry.get("env"))),
-        told,
+        cluster_info,
         str(entry.get("installHint") or ""),
     )
 

@@ -14,7 +14,7 @@ from backstay.kube.audit.tally import Tallies
 from backstay.kube.safe_access import mapping, mappings, text
 from backstay.kube.values import KubernetesObject
 
-_PATIENCE = timedelta(hours=1)
+_MAX_WAIT = timedelta(hours=1)
 _UID_BYTES = 16
 _UID_PARTS = [8, 4, 4, 4, 12]
 
@@ -64,7 +64,7 @@ class Relations:
     """
 
     def __init__(self, now: datetime) -> None:
-        self._before = (now - _PATIENCE).strftime("%Y-%m-%dT%H:%M:%SZ")
+        self._before = (now - _MAX_WAIT).strftime("%Y-%m-%dT%H:%M:%SZ")
         self._uids = _Uids()
         self._owners: dict[str, _Owner] = {}
         self._namespaces: set[str] = set()

@@ -25,7 +25,7 @@ from backstay.findings.kubernetes import (
 )
 from backstay.kube.audit.tally import Tallies
 from backstay.kube.encryption import Decryption
-from backstay.kube.encryption.readability import Outcome, check_value
+from backstay.kube.encryption.readability import ReadResult, check_value
 from backstay.kube.envelope import ENCRYPTED_MAGIC
 from backstay.kube.resources import SPECIAL
 from backstay.kube.values import Identity, KubernetesObject
@@ -60,7 +60,7 @@ class EncryptionAudit:
             self._totals[resource] = self._totals.get(resource, 0) + 1
         self._encrypted = self._encrypted or bool(obj.encrypted)
         outcome = self._outcome(obj, stored)
-        if outcome is Outcome.IDENTITY_MISSING:
+        if outcome is ReadResult.IDENTITY_MISSING:
             self._refused.add(resource, name)
         if not obj.encrypted:
             if writers and writers[0] != _IDENTITY:
@@ -109,7 +109,7 @@ class EncryptionAudit:
             yield UNREADABLE.at(
                 resource,
                 f"some objects are stored in plain text ({tally.count} in total), but "
-                f"{Outcome.IDENTITY_MISSING.value}: {tally}",
+                f"{ReadResult.IDENTITY_MISSING.value}: {tally}",
                 remedy="add `identity: {}` to the EncryptionConfiguration as the last provider for this resource",
             )
         for subject, tally in self._stale.by_subject.items():
@@ -129,9 +129,9 @@ class EncryptionAudit:
                 resource, f"some objects contain private keys or tokens in plain text ({tally.count} in total): {tally}"
             )
 
-    def _outcome(self, obj: KubernetesObject, stored: bytes) -> Outcome:
+    def _outcome(self, obj: KubernetesObject, stored: bytes) -> ReadResult:
         if self._decryption is None:
-            return Outcome.UNKNOWN
+            return ReadResult.UNKNOWN
         return check_value(self._decryption, obj.key, obj.identity.group_resource, stored)
 
     def _writing(self, resource: str) -> tuple[str, ...]:

@@ -35,7 +35,7 @@ TIMEOUT_SECONDS = 3.0
 _INFO_SIZE = 32
 _SEED_TYPE = 1
 _REMEMBERED = 10_000
-_PATIENCE = 3
+_MAX_FAILURES = 3
 """After this many failures in a row, the plugin is not called again."""
 
 
@@ -150,7 +150,7 @@ class KmsProvider:
 
     def _ask(self, unwrap: Unwrap, wrapped: Wrapped) -> bytes:
         """Call the plugin. After several failures in a row it is not called again, because each call may take seconds."""
-        if len(self._failures) >= _PATIENCE:
+        if len(self._failures) >= _MAX_FAILURES:
             raise self._failures[-1]
         try:
             secret = unwrap(wrapped._replace(timeout_seconds=self.timeout_seconds))

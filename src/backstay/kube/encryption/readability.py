@@ -30,7 +30,7 @@ _OF_OPENSHIFT = b"/openshift.io/"
 """OpenShift's own API servers store these objects, and each has a configuration of its own."""
 
 
-class Outcome(Enum):
+class ReadResult(Enum):
     """The result of an API server's attempt to read a value. The values are for people."""
 
     READABLE = "it is readable"
@@ -43,7 +43,7 @@ class Outcome(Enum):
     @property
     def is_failure(self) -> bool:
         """Whether it is proven that the API server cannot read the value."""
-        return self not in (Outcome.READABLE, Outcome.UNKNOWN)
+        return self not in (ReadResult.READABLE, ReadResult.UNKNOWN)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -54,7 +54,7 @@ class ValueGroup:
     """As in a configuration: `secrets`, `deployments.apps`. Empty for keys outside the API server's prefix."""
     label: str
     """`k8s:enc:aescbc:v1:key1`; empty for values in plain text."""
-    outcome: Outcome
+    outcome: ReadResult
     etcd_keys: tuple[bytes, ...]
 
     @property
@@ -100,12 +100,12 @@ def check_source(
     `store_labels` are those with which `backstay serve` has encrypted values.
     """
     decryption, layout = decryption or Decryption({}), Layout(prefixes)
-    keys = defaultdict[tuple[str, str, Outcome], list[bytes]](list)
+    keys = defaultdict[tuple[str, str, ReadResult], list[bytes]](list)
     for item in _encrypted_items(source, Selection(below), at):
         resource, label = _resource_of(item.key, layout), label_of(item.value)
         outcome = check_value(decryption, item.key, resource, item.value)
         if outcome.is_failure and (label in store_labels or _is_of_other_server(item)):
-            outcome = Outcome.UNKNOWN
+            outcome = ReadResult.UNKNOWN
         keys[resource, label, outcome].append(item.key)
 
     if any(_refuses_plain_text(decryption, name) for name, _ in decryption.resources()):
@@ -113,7 +113,7 @@ def check_source(
         for entry in source.keys(Selection(below), at):
             resource = _resource_of(entry.key, layout)
             if entry.key not in encrypted and _refuses_plain_text(decryption, resource):
-                keys[resource, "", Outcome.IDENTITY_MISSING].append(entry.key)
+                keys[resource, "", ReadResult.IDENTITY_MISSING].append(entry.key)
 
     groups = [
         ValueGroup(resource=resource, label=label, outcome=outcome, etcd_keys=tuple(found))
@@ -121,12 +121,12 @@ def check_source(
     ]
     readable = Counter[str]()
     for group in groups:
-        if group.outcome is Outcome.READABLE:
+        if group.outcome is ReadResult.READABLE:
             readable[group.resource] += len(group.etcd_keys)
     return Readability(
         readable=dict(readable),
         unreadable=tuple(group for group in groups if group.outcome.is_failure),
-        unknown=tuple(group for group in groups if group.outcome is Outcome.UNKNOWN),
+        unknown=tuple(group for group in groups if group.outcome is ReadResult.UNKNOWN),
     )
 
 
@@ -156,24 +156,24 @@ def check_running(
     return replace(found, unreadable=tuple(failed))
 
 
-def check_value(decryption: Decryption, etcd_key: bytes, resource: str, value: bytes) -> Outcome:
+def check_value(decryption: Decryption, etcd_key: bytes, resource: str, value: bytes) -> ReadResult:
     """Read one value like an API server. If the `resource` is unknown, the providers of all resources count."""
     if not value.startswith(ENCRYPTED_MAGIC):
-        return Outcome.IDENTITY_MISSING if _refuses_plain_text(decryption, resource) else Outcome.READABLE
-    outcome = Outcome.KEY_MISSING
+        return ReadResult.IDENTITY_MISSING if _refuses_plain_text(decryption, resource) else ReadResult.READABLE
+    outcome = ReadResult.KEY_MISSING
     for provider in _providers_of(decryption, resource):
         if not value.startswith(provider.prefix):
             continue
         decrypt = provider.open_like_api_server if isinstance(provider, KeyProvider) else provider.open
         match decrypt(etcd_key, value):
             case bytes(plain) if provider.prefix == _OF_AESCBC and is_garbage(plain):
-                return Outcome.KEY_WRONG
+                return ReadResult.KEY_WRONG
             case bytes():
-                return Outcome.READABLE
+                return ReadResult.READABLE
             case Problem(code="decryption-failed"):
-                outcome = Outcome.KEY_WRONG
+                outcome = ReadResult.KEY_WRONG
             case Problem():  # only its KMS plugin has the key
-                return Outcome.UNKNOWN
+                return ReadResult.UNKNOWN
     return outcome
 
 

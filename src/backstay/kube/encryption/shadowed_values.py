@@ -10,7 +10,7 @@ from backstay.formats.mvcc import KeyValue
 from backstay.kube.encryption.decryption import Decryption
 from backstay.kube.encryption.key_list import Key, keys_of
 from backstay.kube.encryption.providers import encrypt_cbc, open_cbc
-from backstay.kube.encryption.readability import Outcome, check_value
+from backstay.kube.encryption.readability import ReadResult, check_value
 
 AESCBC = "aescbc"
 
@@ -28,7 +28,7 @@ def key_of(decryption: Decryption, resource: str, item: KeyValue) -> Key | None:
 
 def encrypted_again(decryption: Decryption, resource: str, item: KeyValue) -> bytes | None:
     """Return a readable replacement for a shadowed value, with the same content and key. Return None for any other value."""
-    if check_value(decryption, item.key, resource, item.value) is not Outcome.KEY_WRONG:
+    if check_value(decryption, item.key, resource, item.value) is not ReadResult.KEY_WRONG:
         return None
     key = key_of(decryption, resource, item)
     if key is None or key.provider != AESCBC:
@@ -38,5 +38,5 @@ def encrypted_again(decryption: Decryption, resource: str, item: KeyValue) -> by
     assert plain is not None
     while True:
         value = label + encrypt_cbc(key.secret, plain, os.urandom(16))
-        if check_value(decryption, item.key, resource, value) is Outcome.READABLE:
+        if check_value(decryption, item.key, resource, value) is ReadResult.READABLE:
             return value

@@ -111,8 +111,8 @@ class Export:
                 unpatched = applicable(obj.identity, obj.json or {}, context)
                 json = self.patcher.apply(obj.identity, unpatched, stored=obj.json)
                 volume = self._former_volume(text(json, "spec", "volumeName"))
-                if (said := remark(obj.identity, obj.json or {}, json, volume)) is not None:
-                    self.remarks.setdefault(said[0], []).append(said[1])
+                if (reported := remark(obj.identity, obj.json or {}, json, volume)) is not None:
+                    self.remarks.setdefault(reported[0], []).append(reported[1])
                 self._note_needs(obj.identity, json)
                 yield Ready(obj.identity, json, stage_of(obj.identity), None if json is unpatched else unpatched)
         self.patcher.require_all_used()

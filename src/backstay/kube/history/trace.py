@@ -23,7 +23,7 @@ from backstay.kube.values import Identity, JsonObject, KubernetesObject
 from backstay.text.values import Revision
 
 _LEFT_OUT = ("metadata.managedFields", "metadata.resourceVersion", "metadata.generation", "status.observedGeneration")
-_SAID = 4
+_MAX_DETAILS = 4
 _VALUE = 60
 _WORKLOAD_NUMBERS = (
     "replicas",
@@ -167,12 +167,12 @@ def _details(before: KubernetesObject | None, after: KubernetesObject) -> Iterat
             yield f"owned by {', '.join(owners)}"
         return
     old = before.json
-    said = [*_common(old, json), *(_pod(old, json) if resource == "pods" else _numbers(old, json))]
-    said = said or list(_fields(before, after))
+    details = [*_common(old, json), *(_pod(old, json) if resource == "pods" else _numbers(old, json))]
+    details = details or list(_fields(before, after))
     seen = _number(mapping(json, "status").get("observedGeneration"))
-    if not said and seen != _number(mapping(old, "status").get("observedGeneration")):
-        said = [f"generation {_short(seen)} observed by its controller"]
-    yield from said
+    if not details and seen != _number(mapping(old, "status").get("observedGeneration")):
+        details = [f"generation {_short(seen)} observed by its controller"]
+    yield from details
 
 
 def _common(old: Any, new: Any) -> Iterator[str]:
@@ -224,10 +224,10 @@ def _numbers(old: Any, new: Any) -> Iterator[str]:
 def _fields(before: KubernetesObject, after: KubernetesObject) -> Iterator[str]:
     fields = [change for change in compare_objects(before.json, after.json) if not change.path.startswith(_LEFT_OUT)]
     hides = is_secret(after.identity, after.json)
-    for field in fields[:_SAID]:
+    for field in fields[:_MAX_DETAILS]:
         yield field.path if hides else f"{field.path} {_short(field.before)} -> {_short(field.after)}"
-    if len(fields) > _SAID:
-        yield f"and {len(fields) - _SAID} more fields"
+    if len(fields) > _MAX_DETAILS:
+        yield f"and {len(fields) - _MAX_DETAILS} more fields"
 
 
 def _short(value: Any) -> str:

@@ -119,8 +119,8 @@ async def _watch(exchange: Exchange, watch: Watch) -> None:
 def _headers(media_type: str, warnings: Sequence[str]) -> Headers:
     """The headers of an answer that no client may keep on its disk. A warning is a quoted string (RFC 7234, section 5.5)."""
     quoted = (json.dumps(warning.encode("unicode_escape").decode()) for warning in warnings)
-    said = (("Warning", f"299 - {warning}") for warning in quoted)
-    return (("Content-Type", media_type), ("Cache-Control", "no-store"), *said)
+    warning_headers = (("Warning", f"299 - {warning}") for warning in quoted)
+    return (("Content-Type", media_type), ("Cache-Control", "no-store"), *warning_headers)
 
 
 def _line(value: JsonObject) -> bytes:

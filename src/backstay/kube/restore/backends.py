@@ -27,14 +27,14 @@ class Backend(NamedTuple):
     last_resort: str
 
 
-def failed_backend(api: ApiServer, said: str, api_version: str = "") -> Backend | None:
+def failed_backend(api: ApiServer, text: str, api_version: str = "") -> Backend | None:
     """The server that the API server's message `said` blames, or else the aggregated server of `api_version`."""
     with suppress(errors.ApiForbidden, TypeUnavailable):
-        if found := _ADMISSION.search(said):
+        if found := _ADMISSION.search(text):
             return next(_admission_webhooks(api, found[1]), None)
-        if found := _CONVERSION.search(said):
+        if found := _CONVERSION.search(text):
             return next(_conversion_webhooks(api, found[1], found[2]), None)
-        found = _DISCOVERY.search(said)
+        found = _DISCOVERY.search(text)
         return _aggregated_api(api, found[1] if found else api_version)
     return None
 

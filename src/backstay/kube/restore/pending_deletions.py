@@ -101,11 +101,11 @@ def _release(api: ApiServer, obstacle: Obstacle, *, has_dependents: bool) -> Non
     try:
         Remover(api).release(obstacle, has_dependents=has_dependents)
     except (WriteFailure, TypeUnavailable) as failure:
-        said = failure.why if isinstance(failure, TypeUnavailable) else str(failure)
-        backend = failed_backend(api, said)
+        text = failure.why if isinstance(failure, TypeUnavailable) else str(failure)
+        backend = failed_backend(api, text)
         raise errors.RestoreIncomplete(
             f"the finalizer on {obstacle.reference} cannot be removed",
-            why=said,
+            why=text,
             next_step=_without(backend) if backend is not None else "",
         ) from failure
 

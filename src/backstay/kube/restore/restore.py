@@ -41,7 +41,7 @@ from backstay.kube.restore.steps import Action, Cause, Obstacle, Plan, Step
 from backstay.kube.restore.terminating_namespaces import ending_namespaces, wait_until_gone
 from backstay.kube.restore.undo_file import save_replaced
 from backstay.kube.restore.update_review import UpdateReview
-from backstay.kube.restore.verification import PATIENCE_SECONDS, Verification
+from backstay.kube.restore.verification import WAIT_SECONDS, Verification
 from backstay.kube.safe_access import text
 from backstay.kube.values import KubernetesObject
 
@@ -271,7 +271,7 @@ class Restore:
             self._api, self._served, plan, wait_seconds=self._wait_seconds, finalizer_seconds=self._finalizer_seconds
         )
         # Without other writes, nothing is set in motion that could make an unreadable type readable.
-        seconds = self._wait_seconds if plan.writing else min(self._wait_seconds, PATIENCE_SECONDS)
+        seconds = self._wait_seconds if plan.writing else min(self._wait_seconds, WAIT_SECONDS)
         write([step for step in plan.attempted if not step.lacks_only_links], seconds)
         for step in plan.of(Action.CONFLICT):
             step.is_expected = False

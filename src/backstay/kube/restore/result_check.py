@@ -183,8 +183,8 @@ def _names(steps: Sequence[Step]) -> str:
 
 
 def _lines(*sentences: str) -> str:
-    said = [sentence for sentence in sentences if sentence]
-    return advice("\n".join(["{}"] * len(said)), *said)
+    non_empty = [sentence for sentence in sentences if sentence]
+    return advice("\n".join(["{}"] * len(non_empty)), *non_empty)
 
 
 def _by_patching(step: Step) -> str:

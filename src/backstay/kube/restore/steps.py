@@ -42,7 +42,7 @@ class Action(Enum):
         return self in (Action.CREATE, Action.FINISH, Action.OVERWRITE)
 
 
-class Outcome(Enum):
+class ObjectResult(Enum):
     """What the verification has seen of an object. The values are part of the JSON output."""
 
     RESTORED = "restored"
@@ -281,17 +281,17 @@ class Step:
         return self.action is Action.LEAVE and self.creator in (Creator.CONTROLLER, Creator.ONLY_CONTROLLER)
 
     @property
-    def outcome(self) -> Outcome:
+    def outcome(self) -> ObjectResult:
         """The result, after the verification."""
         if self.problem:
-            return Outcome.FAILED
+            return ObjectResult.FAILED
         if self.action is Action.CONFLICT or self.lasting_differences or self.is_in_doubt:
-            return Outcome.DIFFERENT
+            return ObjectResult.DIFFERENT
         if self.is_done:
-            return Outcome.RESTORED
+            return ObjectResult.RESTORED
         if self.was_missing:
-            return Outcome.BY_CONTROLLER if self.is_expected else Outcome.NOT_NEEDED
-        return Outcome.UNKNOWN if self.is_unseen else Outcome.PRESENT
+            return ObjectResult.BY_CONTROLLER if self.is_expected else ObjectResult.NOT_NEEDED
+        return ObjectResult.UNKNOWN if self.is_unseen else ObjectResult.PRESENT
 
     @property
     def lasting_differences(self) -> list[str]:

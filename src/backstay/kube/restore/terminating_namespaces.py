@@ -56,21 +56,21 @@ def wait_until_gone(
         pause(_PAUSE_SECONDS)
 
 
-def _still_there(api: ApiServer, served: Served, name: str, said: str) -> errors.BackstayError:
-    if (backend := failed_backend(api, said)) is not None:
+def _still_there(api: ApiServer, served: Served, name: str, text: str) -> errors.BackstayError:
+    if (backend := failed_backend(api, text)) is not None:
         return errors.NamespaceEnding(
             f"the namespace {name} is still being deleted because {backend.title} is not responding",
-            why=said,
+            why=text,
             next_step=backend_remedy(api, backend),
         )
     held: dict[str, str] = {}
-    for plural, group in _REMAINING.findall(said):
+    for plural, group in _REMAINING.findall(text):
         with suppress(TypeUnavailable):
             held |= _held(api, served, plural, group, name)
     if not held:
         return errors.NamespaceEnding(
             f"the namespace {name} is still being deleted",
-            why=said,
+            why=text,
             next_step="find out what is blocking the deletion with "
             f"`{suggest(READ_ONLY, 'kubectl get namespace {} -o yaml', name)}`, and rerun the command once the "
             "namespace has been deleted",

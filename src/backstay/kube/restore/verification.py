@@ -26,7 +26,7 @@ from backstay.kube.safe_access import has_condition, mapping, mappings, text
 from backstay.kube.values import JsonObject
 from backstay.kube.volume_snapshots import SNAPSHOTS, content_name
 
-PATIENCE_SECONDS = 10.0
+WAIT_SECONDS = 10.0
 """How long a controller gets for an object that the restore can also write itself."""
 _FIRST_PAUSE_SECONDS, _LONGEST_PAUSE_SECONDS = 0.1, 2.0
 _CONDITIONS = {
@@ -56,16 +56,16 @@ class Verification:
         now: Callable[[], float] = time.monotonic,
     ) -> bool:
         """Set `problem`, `fields` and `living` of the steps. Returns whether it gave up after `wait_seconds` without progress."""
-        patience = min(wait_seconds, PATIENCE_SECONDS)
+        max_wait = min(wait_seconds, WAIT_SECONDS)
         if not self._plan.writing or any(step.problem for step in self._plan.attempted):
-            wait_seconds = patience  # nothing was set in motion, or the writes have waited already
+            wait_seconds = max_wait  # nothing was set in motion, or the writes have waited already
         watched = [step for step in self._plan.steps if step.is_expected and not step.problem]
         looked_at, fewest = watched, len(watched)
         begun = moved = now()
         seconds = _FIRST_PAUSE_SECONDS
         while True:
-            unwell, missing = self._look(looked_at)
-            is_due = now() - begun >= patience
+            unwell, missing = self._check(looked_at)
+            is_due = now() - begun >= max_wait
             unwritten = [step for step in missing if not step.is_done or step.lacks_only_links]
             if late := [step for step in unwritten if is_due or not step.is_awaited]:
                 self._take_over(late)
@@ -89,14 +89,14 @@ class Verification:
             pause(seconds)
             seconds = min(2 * seconds, _LONGEST_PAUSE_SECONDS)
 
-    def _look(self, steps: Sequence[Step]) -> tuple[list[Step], list[Step]]:
+    def _check(self, steps: Sequence[Step]) -> tuple[list[Step], list[Step]]:
         """The steps that are not well, and those of them whose objects are missing and can be written."""
         self._living.forget()
         missing = []
         for step in steps:
             step.problem, step.cause = "", None
             try:
-                missing += [] if step.is_awaited or self._look_at(step) else [step]
+                missing += [] if step.is_awaited or self._inspect(step) else [step]
             except TypeUnavailable as failure:
                 step.problem, step.cause = failure.why, Cause.OUTAGE
         if self._has_linked:
@@ -107,10 +107,10 @@ class Verification:
             if step.is_awaited:
                 by_type.setdefault(step.identity.group_resource, []).append(step)
         for awaited in by_type.values():
-            missing += self._look_at_awaited(awaited)
+            missing += self._check_awaited(awaited)
         return [step for step in steps if step.problem], missing
 
-    def _look_at(self, step: Step) -> bool:
+    def _inspect(self, step: Step) -> bool:
         """Check an object that is written or kept. Returns whether it exists."""
         found = self._living.of(step)
         if (deletion := pending_deletion(found)) is not None:
@@ -134,7 +134,7 @@ class Verification:
             self._living.require_conversion(step)
         return True
 
-    def _look_at_awaited(self, steps: Sequence[Step]) -> list[Step]:
+    def _check_awaited(self, steps: Sequence[Step]) -> list[Step]:
         """Check the objects of one type that are left to controllers. Returns the missing ones that can be written."""
         try:
             lacking = [step for step in absent(steps, self._living) if not self._planner.is_obsolete(step)]

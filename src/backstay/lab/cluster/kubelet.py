@@ -98,7 +98,7 @@ class Kubelet:
         self._logs = logs or behind
         self._ports = ports
         self._environment = dict(environment) if environment is not None else _environment()
-        self._look_seconds = look_seconds
+        self._poll_seconds = look_seconds
         self._restart_seconds = restart_seconds
         self.has_api_server = True
         self._orphans: set[str] = set()
@@ -144,7 +144,7 @@ class Kubelet:
                 self._handle_request()
                 if not self._is_paused and self._synchronize():
                     self._write_containers()
-            if self._is_over.wait(self._look_seconds):
+            if self._is_over.wait(self._poll_seconds):
                 return
 
     def _handle_request(self) -> None:
@@ -309,12 +309,15 @@ class Kubelet:
         self._past = [
             container for pod in sorted(pods) for container in [c for c in self._past if c.pod == pod][-_REMEMBERED:]
         ]
-        told = [*(asdict(running.container) for running in self._running.values()), *map(asdict, reversed(self._past))]
+        containers = [
+            *(asdict(running.container) for running in self._running.values()),
+            *map(asdict, reversed(self._past)),
+        ]
         waiting = {name: len(queue) - 1 for name, queue in self._queues.items() if len(queue) > 1}
         path = self._behind / CONTAINERS
         try:
             partial = path.with_name(f"{CONTAINERS}.new")
-            partial.write_text(json.dumps({"containers": told, "waiting": waiting}))
+            partial.write_text(json.dumps({"containers": containers, "waiting": waiting}))
             partial.replace(path)
         except OSError:
             return  # a full disk, or a directory that is being removed: the file is not essential

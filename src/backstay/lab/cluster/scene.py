@@ -147,8 +147,8 @@ class Scene:
             lines = (self.behind / f"{pod}.log").read_text(errors="replace").splitlines()[-40:]
         except OSError:
             return ""
-        telling = [line for line in lines if any(word in line for word in ("fatal", "panic", "rror"))]
-        return next((_message(line) for line in reversed(telling or lines) if line.strip()), "")
+        relevant = [line for line in lines if any(word in line for word in ("fatal", "panic", "rror"))]
+        return next((_message(line) for line in reversed(relevant or lines) if line.strip()), "")
 
     def api_server_status(self) -> int | None:
         """The HTTP status of /readyz."""

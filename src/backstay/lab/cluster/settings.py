@@ -1,6 +1,6 @@
 """The settings of a running lab, in a file that its programs, its shell and its judge read: `behind/lab.json`.
 
-The file is written at each start, before anything runs. `tools/gate.py` and `fence.py` read it with the standard library alone.
+The file is written at each start, before anything runs. `tools/launcher.py` and `fence.py` read it with the standard library alone.
 """
 
 import json

@@ -1,7 +1,7 @@
 """Finds the addresses in a command line: where etcdctl would connect, and where a server would listen or connect.
 
 Flags have the form `--name=value` or `--name value`, or come from environment variables that these programs read too. The lab's
-shell (`tools/gate.py`) and the lab's kubelet use this module before they start a program. Standard library only.
+shell (`tools/launcher.py`) and the lab's kubelet use this module before they start a program. Standard library only.
 """
 
 import re

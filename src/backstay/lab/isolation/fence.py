@@ -1,6 +1,6 @@
 """The fence around a lab: a program in the lab can connect only to the lab's own servers.
 
-When `backstay` runs in a lab, `__main__` enables the fence. `tools/gate.py` makes the same check before it starts
+When `backstay` runs in a lab, `__main__` enables the fence. `tools/launcher.py` makes the same check before it starts
 etcdctl. If the kernel gives the lab its own network, nothing else can be reached anyway (`linux_namespaces`). Standard library
 only.
 

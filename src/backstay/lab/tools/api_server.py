@@ -39,7 +39,7 @@ _FILES = (
 )
 
 
-def say(line: str) -> None:
+def print_line(line: str) -> None:
     """Write one line to the server's log."""
     sys.stdout.write(f"{time.strftime('%H:%M:%S')} {line}\n")
     sys.stdout.flush()
@@ -91,7 +91,7 @@ def found(store: Store) -> None:
             for name in FIRST_NAMESPACES:
                 body = {"kind": "Namespace", "apiVersion": "v1", "metadata": {"name": name}}
                 store.put(f"/registry/namespaces/{name}", body | {"spec": {"finalizers": ["kubernetes"]}})
-            say("etcd was empty; created the initial namespaces")
+            print_line("etcd was empty; created the initial namespaces")
             return
         time.sleep(_SECONDS / 5)
 
@@ -142,7 +142,7 @@ def handler(store: Store, objects: Objects | None) -> type[http.server.BaseHTTPR
                 except (OSError, http.client.HTTPException, ValueError) as problem:
                     status, body = 500, b"[-]etcd failed: reason withheld\nreadyz check failed\n"
                     if not failing:
-                        say(f"grpc: addrConn.createTransport failed to connect to etcd: {problem}")
+                        print_line(f"grpc: addrConn.createTransport failed to connect to etcd: {problem}")
                     failing.append(str(problem))
             elif not self.path.startswith("/livez"):
                 self._answer_with_objects()
@@ -187,7 +187,7 @@ def main(words: list[str]) -> int:
             flags[name] = value
     for name in _FILES:
         if name in flags and not os.path.isfile(flags[name]):
-            say(f"Error: --{name}: open {flags[name]}: no such file or directory")
+            print_line(f"Error: --{name}: open {flags[name]}: no such file or directory")
             return 1
     try:
         store = Store(flags)
@@ -198,9 +198,9 @@ def main(words: list[str]) -> int:
         own.load_cert_chain(flags["tls-cert-file"], flags["tls-private-key-file"])
         server.socket = own.wrap_socket(server.socket, server_side=True, do_handshake_on_connect=False)
     except (KeyError, ValueError, OSError) as problem:
-        say(f"Error: {type(problem).__name__}: {problem}")
+        print_line(f"Error: {type(problem).__name__}: {problem}")
         return 1
-    say(f"serving on 127.0.0.1:{flags['secure-port']} with the certificates loaded at startup")
+    print_line(f"serving on 127.0.0.1:{flags['secure-port']} with the certificates loaded at startup")
     if "founding" in words:
         threading.Thread(target=found, args=(store,), daemon=True).start()
     for word in words:

@@ -29,7 +29,7 @@ from backstay.host.member.find import Members
 from backstay.host.member.processes import FileRole
 from backstay.host.silent_mounts import is_below
 from backstay.recover.bootstrap.old_cluster import OldCluster, find_old_cluster, stored, who_runs, with_remembered
-from backstay.recover.bootstrap.survivors import Survivor, agrees, look
+from backstay.recover.bootstrap.survivors import Survivor, agrees, inspect_member
 from backstay.recover.data_stamp import DataPosition, DataStamp, data_has_changed, has_other_data, position_of, stamp_of
 from backstay.recover.earlier_recoveries import highest_revision
 from backstay.recover.first_member import Vote, Voter
@@ -211,7 +211,7 @@ def gather_facts(
         now=int(clock.now().timestamp()),
         disagreeing=agreement.disagreeing,
         agreeing=agreement.agreeing,
-        own_data=look(found, stands_by=False, progress=progress) if needs_own_line else None,
+        own_data=inspect_member(found, stands_by=False, progress=progress) if needs_own_line else None,
         served_revision=max(
             stored(found.data_directory).revision, highest_revision(host, found.etcd), choice.highest_revision
         ),
@@ -437,7 +437,7 @@ def _running(old: OldCluster, etcd: Installation, clock: Clock) -> tuple[MemberS
     return running
 
 
-def look_again(facts: RecoverFacts, clock: Clock) -> RecoverFacts:
+def refresh_facts(facts: RecoverFacts, clock: Clock) -> RecoverFacts:
     """`facts` with the members that run now: an etcd may have started while somebody read the plan.
 
     Raises `RecoveryOvertaken` if the member of this host has got other data, because the plan and the guard have not seen that.

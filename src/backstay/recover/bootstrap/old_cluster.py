@@ -173,8 +173,8 @@ def ignores_strangers(version: str) -> bool:
 def answers_at_once(etcd: Installation, clock: Clock) -> bool:
     """Whether `etcd` serves a read without delay. False proves nothing."""
     options = ConnectionOptions.of([etcd.endpoint], etcd.credentials)
-    impatient = replace(options, dial_timeout_seconds=_AT_ONCE_SECONDS, command_timeout_seconds=_AT_ONCE_SECONDS)
-    return serves_reads(impatient, clock=clock) is True
+    short_timeouts = replace(options, dial_timeout_seconds=_AT_ONCE_SECONDS, command_timeout_seconds=_AT_ONCE_SECONDS)
+    return serves_reads(short_timeouts, clock=clock) is True
 
 
 def who_runs(members: Sequence[Member], etcd: Installation, clock: Clock) -> tuple[MemberState, ...]:

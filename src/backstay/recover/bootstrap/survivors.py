@@ -148,7 +148,7 @@ def parse(line: str) -> Survivor:
         ) from problem
 
 
-def look(host: HasData, *, stands_by: bool, progress: Progress) -> Survivor:
+def inspect_member(host: HasData, *, stands_by: bool, progress: Progress) -> Survivor:
     """Examine this host's member. Changes nothing. Damaged files are part of the result, not an error."""
     log = end_of_log(wal_directory_of(host))
     is_running = is_locked(host.data_directory / "member" / "snap" / "db")

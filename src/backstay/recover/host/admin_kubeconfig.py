@@ -56,14 +56,14 @@ class KubectlResult(NamedTuple):
 
 
 def try_kubectl(
-    host: Host, clock: Clock, *, patience: float = 0.0, seconds: float = BUSY_SECONDS
+    host: Host, clock: Clock, *, max_wait: float = 0.0, seconds: float = BUSY_SECONDS
 ) -> KubectlResult | None:
     """Ask for up to `patience` seconds, and wait `seconds` for each answer. None if this user has no admin.conf to try."""
     if (access := read_kubeconfig(host, ADMIN_CONF)) is None:
         return None
     result = KubectlResult(access.server)
     with ApiServer(access, {}).hurried(seconds) as server:
-        for _ in poll(clock, timeout=patience, interval=1.0):
+        for _ in poll(clock, timeout=max_wait, interval=1.0):
             begun = clock.monotonic()
             result = _ask(server)._replace(seconds=clock.monotonic() - begun)
             if not result.why:
@@ -131,7 +131,7 @@ def _ask(server: ApiServer) -> KubectlResult:
     return KubectlResult(address, describe_answer(answer.status, failed), failed_checks=failed)
 
 
-def why_kubectl_fails(host: Host, clock: Clock, patience: float = 0.0) -> str:
+def why_kubectl_fails(host: Host, clock: Clock, max_wait: float = 0.0) -> str:
     """Empty if the address answers within `patience` seconds, or if this user has no admin.conf to try."""
-    result = try_kubectl(host, clock, patience=patience)
+    result = try_kubectl(host, clock, max_wait=max_wait)
     return result.problem if result is not None else ""

@@ -41,7 +41,7 @@ NOT_CHECKED = ClientAccess()
 
 
 def check_client_access(
-    host: Host, address: str, port: int, advertised: str, clock: Clock, patience: float = BALANCER_SECONDS
+    host: Host, address: str, port: int, advertised: str, clock: Clock, max_wait: float = BALANCER_SECONDS
 ) -> ClientAccess:
     """Check the API server that listens at `address` and `port`, and that other hosts reach at `advertised`."""
     admin = read_kubeconfig(host, ADMIN_CONF)
@@ -66,7 +66,7 @@ def check_client_access(
         )
         return ClientAccess(problem=problem)
     why = ""
-    for _ in poll(clock, timeout=patience, interval=1.0):
+    for _ in poll(clock, timeout=max_wait, interval=1.0):
         why = _why_elsewhere(replace(client, server=endpoint), revision)
         if not why:
             return ClientAccess()

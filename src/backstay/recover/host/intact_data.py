@@ -20,7 +20,7 @@ from backstay.recover.bootstrap.survivors import end_of_log
 from backstay.runtime import file_status
 from backstay.snapshot.members import members_of
 from backstay.snapshot.opened import open_file
-from backstay.text.phrases import normalized, says
+from backstay.text.phrases import contains_phrase, normalized
 
 UNSUPPORTED = ("no locks available", "errno 524", "sync / ... : invalid argument")
 """etcd's messages on a file system that cannot lock or sync."""
@@ -114,8 +114,8 @@ def _has_unsuitable_file_system(etcd: Installation, data_dir: Path, host: Host) 
     words = normalized(log.last_words)
     disk = host.disk(data_dir)
     has_server = disk is not None and WITH_SERVER.match(disk.file_system) is not None
-    is_own_failure = says(FAILED, words) and says(OWN_FILES, words)
-    return says(UNSUPPORTED, words) or is_own_failure or (has_server and says(LOCKED, words))
+    is_own_failure = contains_phrase(FAILED, words) and contains_phrase(OWN_FILES, words)
+    return contains_phrase(UNSUPPORTED, words) or is_own_failure or (has_server and contains_phrase(LOCKED, words))
 
 
 def _logs_near(data_dir: Path, used: Path, silent_mounts: Sequence[Mount]) -> list[Path]:

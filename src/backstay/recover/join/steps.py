@@ -111,7 +111,7 @@ def start_etcd(work: Work[JoinPlan]) -> Result:
         membership.promote(
             plan.peer_urls,
             plan.cluster_name,
-            look=lambda: _refuse_removed(membership, plan),
+            check=lambda: _refuse_removed(membership, plan),
             has_copied=lambda: newest_write(plan.data_directory),
         )
         work.progress.begin("waiting for etcd", None)

@@ -42,7 +42,7 @@ def find_files(
     for directory in dict.fromkeys([*named, *map(host.path, backup_files.USUAL_DIRECTORIES)]):
         if why := _why_unreadable(directory, silent, is_expected=directory in named):
             yield unreachable(str(directory), errors.SourceUnreadable(why))
-    for found in backup_files.look(host, named, data_directory, silent):
+    for found in backup_files.find_backup_files(host, named, data_directory, silent):
         suspected, uncompared = _open_questions(found.directory)
         foreign = [file for file in found.files if is_from_other_etcd(file.endpoint, etcd, host.addresses())]
         own = (file for file in found.files if file not in foreign)

@@ -16,7 +16,7 @@ from functools import partial
 from backstay import errors
 from backstay.cluster.start_timeouts import ELECTION_SECONDS
 from backstay.errors.suggest import OWN, Command, advice, options, suggest
-from backstay.jobs.recovery.executor import Outcome, carry_out, outcome_of, pki_reminders, snapshot_reminder
+from backstay.jobs.recovery.executor import RecoverySummary, carry_out, outcome_of, pki_reminders, snapshot_reminder
 from backstay.recover import JoinReport, RecoverReport
 from backstay.recover.bootstrap.survivors import Survivor
 from backstay.recover.host.client_access import NOT_CHECKED
@@ -204,10 +204,10 @@ class Driver:
 
     # The `Ending`
 
-    def outcome_of(self, report: ClusterReport | ClusterRollback) -> Outcome | None:
+    def outcome_of(self, report: ClusterReport | ClusterRollback) -> RecoverySummary | None:
         """That of the first host, or else of the last that has joined."""
         if isinstance(report, ClusterRollback):
-            return Outcome(ROLLED_BACK)
+            return RecoverySummary(ROLLED_BACK)
         if self._had_ended:
             return None
         return outcome_of(report.recovered or next(reversed(report.joined), None))

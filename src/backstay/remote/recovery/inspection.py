@@ -17,7 +17,7 @@ from backstay.recover.bootstrap.old_cluster import known_members, members_on_dis
 from backstay.recover.bootstrap.survivors import (
     IN_USE,
     Survivor,
-    look,
+    inspect_member,
     wal_directory_of,
     why_log_may_be_cut,
 )
@@ -95,7 +95,7 @@ def inspect_host(session: Session, request: Request, name: str) -> HostState:
     facts = here.facts()
     stamp, status = stamp_of(facts.data_directory), _watch(session, facts, ELECTION_SECONDS, partial(_may_elect, facts))
     serves = status is Status.SERVES
-    line = look(facts, stands_by=False, progress=here.tools.progress)
+    line = inspect_member(facts, stands_by=False, progress=here.tools.progress)
     if line.data == IN_USE and stored(facts.data_directory).revision > FIRST_REVISION:  # an emptied one proves nothing
         line = replace(line, has_whole_log=not why_log_may_be_cut(wal_directory_of(facts), may_be_restored=True))
     files = files_of_member(facts.etcd)

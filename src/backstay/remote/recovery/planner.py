@@ -384,7 +384,7 @@ class Planner:
         if previews:  # each host may have repositories of its own
             is_backup = not any(plan.adopts_log for plan in plans.values())
             return max(previews.items(), key=lambda found: found[1].plan.sources[0].time if is_backup else "")
-        name, problem = self._most_telling(
+        name, problem = self._most_specific(
             {name: one for name, one in answers.items() if isinstance(one, BackstayError)}
         )
         needs_secrets = isinstance(problem, LOCKED) or problem.kind.side is errors.Side.STORAGE or "://" in wanted.text
@@ -393,7 +393,7 @@ class Planner:
         self._with_secrets.add(name)
         return name, self._preview(self._hosts[name], wanted)
 
-    def _most_telling(self, problems: Mapping[str, BackstayError]) -> tuple[str, BackstayError]:
+    def _most_specific(self, problems: Mapping[str, BackstayError]) -> tuple[str, BackstayError]:
         """The host whose error says most, with that error: one that has the source, and can read it if possible."""
         present = {name: problem for name, problem in problems.items() if not isinstance(problem, _ABSENT)}
         readable = {name: problem for name, problem in present.items() if not isinstance(problem, LOCKED)}

@@ -9,7 +9,7 @@ from backstay.doctor.diagnosis import NONE
 from backstay.doctor.rules import place_of
 from backstay.doctor.sheet.cells import FactSheet
 from backstay.doctor.subjects import data, disk, installation, members, process, quorum, quota, releases, stalls, tls
-from backstay.doctor.vitals.ailments import Ailment, Cause
+from backstay.doctor.vitals.diagnosed_causes import Cause, DiagnosedCause
 from backstay.errors.findings import Severity
 from backstay.errors.suggest import OWN, READ_ONLY, advice, suggest, suggests
 from backstay.findings.doctor_cluster import MEMBER_REMOVED
@@ -83,7 +83,7 @@ def diagnose_statefulset(
 def _diagnose_without_jobs(volumes: Volumes, skipped: tuple[str, ...], now: float) -> ClusterDiagnosis:
     found = [_with_log(row_from_status(pod, volumes, now), volumes) for pod in volumes.hosts.names]
     rows = with_lost_data(_with_pod_facts(found, volumes, now), volumes)
-    return with_stalls(conclude_from_status(rows), partial(_look_at_pod, volumes), skipped)
+    return with_stalls(conclude_from_status(rows), partial(_inspect_pod_command, volumes), skipped)
 
 
 def _with_pod_facts(rows: Sequence[HostDiagnosis], volumes: Volumes, now: float) -> list[HostDiagnosis]:
@@ -116,7 +116,7 @@ def _diagnose_in_jobs(
             next_command=suggest(OWN, "backstay recover {}", volumes.target.option),
             severity=Severity.WARNING,
         )
-    diagnosis = with_stalls(diagnosis, partial(_look_at_pod, volumes), skipped)
+    diagnosis = with_stalls(diagnosis, partial(_inspect_pod_command, volumes), skipped)
     if diagnosis.cause in (NONE, *_TASKS) or diagnosis.next_command:
         return diagnosis
     return replace(diagnosis, fault=Fault(link=Link.PROCESS, role=Role.SYMPTOM))  # without a remedy, the sheet is shown
@@ -169,9 +169,9 @@ def _with_log(row: HostDiagnosis, volumes: Volumes) -> HostDiagnosis:
     return replace(row, vitals=tuple(vitals))
 
 
-def _look_at_pod(volumes: Volumes, row: HostDiagnosis, ailment: Ailment) -> str:
+def _inspect_pod_command(volumes: Volumes, row: HostDiagnosis, diagnosed: DiagnosedCause) -> str:
     """The description has the limits, the node and the claim of a pod. The sheet has its log."""
-    if ailment.cause in (Cause.REQUESTS, Cause.UNKNOWN):
+    if diagnosed.cause in (Cause.REQUESTS, Cause.UNKNOWN):
         return ""
     namespace, where = volumes.statefulset.namespace, volumes.target.cluster_options
     return suggest(READ_ONLY, "kubectl -n {} describe pod {}{}", namespace, row.host, where)

@@ -52,7 +52,7 @@ def promote_member(session: Session, login: Login, peer_urls: tuple[str, ...], n
     """Give the learner its vote, once it has all data."""
     session.watch().begin(f"waiting for {name} to replicate the data", None)
     with _membership(session, login) as membership:
-        membership.promote(peer_urls, name, look=membership.append_entry)
+        membership.promote(peer_urls, name, check=membership.append_entry)
         membership.settle()
 
 

@@ -55,9 +55,9 @@ class PodControl:
         for _ in poll(self._clock, timeout=self._stop_seconds, interval=POLL_SECONDS):
             if text(self._set.pod(name), "metadata", "uid") not in ("", text(old, "metadata", "uid")):
                 return
-        look = suggest(READ_ONLY, "kubectl -n {} get events", self._set.namespace)
+        inspect_command = suggest(READ_ONLY, "kubectl -n {} get events", self._set.namespace)
         raise errors.ComponentStuck(
-            f"Kubernetes has not recreated pod {name}", next_step=f"run `{look}` to find the cause"
+            f"Kubernetes has not recreated pod {name}", next_step=f"run `{inspect_command}` to find the cause"
         )
 
     def stop_all(self) -> None:
@@ -172,5 +172,5 @@ class PodControl:
             api.require(answer, method, path)
 
     def _stuck(self, name: str) -> errors.BackstayError:
-        look = suggest(READ_ONLY, "kubectl -n {} describe pod {}", self._set.namespace, name)
-        return errors.ComponentStuck(f"pod {name} did not stop", next_step=f"run `{look}` to find the cause")
+        inspect_command = suggest(READ_ONLY, "kubectl -n {} describe pod {}", self._set.namespace, name)
+        return errors.ComponentStuck(f"pod {name} did not stop", next_step=f"run `{inspect_command}` to find the cause")

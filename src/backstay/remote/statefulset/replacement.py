@@ -104,11 +104,11 @@ class Replacement:
         refuse_template_managers(self._volumes.statefulset, is_paused=self._is_paused)
         self._template.require_permissions()
         self._volumes.control.require_permissions_for(self._pod)
-        return self._look()
+        return self._check()
 
     def carry_out(self, plan: ReplacementPlan) -> ReplacementReport:
         """Raises `JoinRefused` if the cluster has changed since the `plan`, `MembershipStuck` and `ComponentStuck`."""
-        if self._look() != plan:
+        if self._check() != plan:
             raise _refusal(self._pod, "the cluster has changed since the plan was created", "rerun the command")
         self._template.hold()
         if not plan.serves:
@@ -119,7 +119,7 @@ class Replacement:
             return ReplacementReport(replaced=self._pod, outdated=(), problem="not all members are healthy")
         return ReplacementReport(replaced=self._pod, outdated=self._template.release(), problem="")
 
-    def _look(self) -> ReplacementPlan:
+    def _check(self) -> ReplacementPlan:
         statefulset = self._volumes.statefulset
         state = mapping(statefulset.status_in(statefulset.pod(self._pod)), "state")
         runs = "running" in state and self._pod not in pods_without_data(statefulset)

@@ -20,7 +20,7 @@ from typing import NamedTuple
 
 from backstay import errors
 from backstay.errors.suggest import fragment
-from backstay.formats.comparison import Outcome
+from backstay.formats.comparison import ComparisonResult
 from backstay.repository.archive.reader import ArchiveReader
 from backstay.repository.lineage.manifest import Manifest, PointFacts
 from backstay.repository.points.store_keys import has_store_keys
@@ -315,7 +315,7 @@ class Timeline:
         """Whether a backup and the one after it have the same history. Reads no other backup. Raises `KeyUnavailable`."""
         if older.lineage != newer.lineage:
             return False
-        if older is not newer and (comparison := newer.comparison) and comparison.outcome is Outcome.REVERTED:
+        if older is not newer and (comparison := newer.comparison) and comparison.outcome is ComparisonResult.REVERTED:
             return False
         earlier, later = self.facts(older), self.facts(newer)
         ids = {later.source.get("cluster"), earlier.source.get("cluster")} - {None}

@@ -177,7 +177,7 @@ class Catalogue:
         """The errors that broke chains."""
         return tuple(lineage.damage for lineage in self.lineages if lineage.damage is not None)
 
-    def require_sound(self) -> Catalogue:
+    def require_intact(self) -> Catalogue:
         """Return the catalogue, or raise the first damage."""
         for problem in self.damage:
             raise problem
@@ -353,7 +353,7 @@ def _decode(repository: Repository, name: str, data: bytes) -> Manifest:
 def _require_follows(repository: Repository, before: Manifest | None, manifest: Manifest) -> Manifest:
     """Return `manifest`, if the repository knows its writer and it follows `before`."""
     if repository.trust.writer(manifest.writer) is None:
-        repository.look_for_trust(manifest.trust)  # the writer may have been admitted a moment ago
+        repository.check_for_trust_document(manifest.trust)  # the writer may have been admitted a moment ago
     if repository.trust.writer(manifest.writer) is None:
         raise errors.SignatureWrong(
             f"`{manifest.where}` is signed by a key that the repository does not trust",

@@ -12,7 +12,7 @@ from datetime import timedelta
 
 from backstay import errors
 from backstay.errors.suggest import fragment
-from backstay.formats.comparison import Outcome
+from backstay.formats.comparison import ComparisonResult
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.repository import Repository
 from backstay.runtime.clock import SystemClock
@@ -60,4 +60,4 @@ def of_other_history(points: Iterable[Manifest], locked: Sequence[Manifest], kno
 
 def _has_lost_memory(point: Manifest) -> bool:
     comparison = point.comparison
-    return comparison is not None and comparison.outcome in (Outcome.NOT_COMPARED, Outcome.REVERTED)
+    return comparison is not None and comparison.outcome in (ComparisonResult.NOT_COMPARED, ComparisonResult.REVERTED)

@@ -35,7 +35,7 @@ from backstay.repository.lineage.references import SlotReference as SlotReferenc
 from backstay.repository.lineage.references import parse_manifest, runs_in, slots_in
 from backstay.repository.typed_fields import encode_fields
 lazy from backstay.formats.assessment import Assessment
-lazy from backstay.formats.comparison import Comparison, Outcome
+lazy from backstay.formats.comparison import Comparison, ComparisonResult
 lazy from backstay.repository.compression import pack, unpack
 lazy from backstay.repository.lineage.maintenance_changes import KINDS, Change, Merge, decode_change, encode_change
 lazy from backstay.repository.points.merge import CompactionRule
@@ -170,7 +170,7 @@ class Manifest:
     def original(self) -> tuple[str, int]:
         """The lineage and the sequence of this backup, or of the lost one that it replaces."""
         comparison = self.comparison
-        if comparison is None or comparison.outcome is not Outcome.REPLACES or not comparison.other:
+        if comparison is None or comparison.outcome is not ComparisonResult.REPLACES or not comparison.other:
             return self.lineage, self.sequence
         lineage, _, sequence = comparison.other.partition("-")
         return lineage, int(sequence)

@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 
-from backstay.formats.comparison import Outcome
+from backstay.formats.comparison import ComparisonResult
 from backstay.repository.lineage.catalogue import readable_facts
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.repository import Repository
@@ -32,7 +32,7 @@ def hidden_by_stale(points: Sequence[Manifest]) -> set[str]:
 
 def _has_reached(repository: Repository, stale: Manifest, before: Manifest) -> bool:
     comparison = stale.comparison
-    if comparison is not None and (comparison.outcome, comparison.other) == (Outcome.CONTINUES, before.id):
+    if comparison is not None and (comparison.outcome, comparison.other) == (ComparisonResult.CONTINUES, before.id):
         return True
     own, other = readable_facts(repository, stale), readable_facts(repository, before)
     return own is not None and other is not None and own.revision >= other.revision

@@ -10,7 +10,7 @@ from collections.abc import Mapping, Sequence
 from datetime import timedelta
 
 from backstay import errors
-from backstay.formats.comparison import Outcome
+from backstay.formats.comparison import ComparisonResult
 from backstay.repository.lineage.catalogue import facts_of
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.repository import Repository
@@ -51,7 +51,7 @@ def conflicting_clusters(repository: Repository, points: Sequence[Manifest]) -> 
 
 def _is_loss(point: Manifest, source: Mapping[str, str], before: Mapping[str, str] | None) -> bool:
     """Whether the host of `point` has found a break at the same endpoint. A second loss brings the id of the first one back."""
-    has_break = point.comparison is not None and point.comparison.outcome is Outcome.BREAK
+    has_break = point.comparison is not None and point.comparison.outcome is ComparisonResult.BREAK
     return has_break and before is not None and before.get("endpoint") == source.get("endpoint")
 
 

@@ -169,19 +169,23 @@ def _merger(
 
 def streamed_records(point: PointReader, readers: Sequence[RunReader], *, is_state: bool) -> Iterator[StoredRecord]:
     """Does the same as `PointReader.state` or `everything`, whose runs are `readers`."""
-    twin = point.state if is_state else point.everything
+    python_fallback = point.state if is_state else point.everything
     return _streamed(
-        point, readers, lambda merger: list(map(StoredRecord._make, merger.take_records())), twin, is_state=is_state
+        point,
+        readers,
+        lambda merger: list(map(StoredRecord._make, merger.take_records())),
+        python_fallback,
+        is_state=is_state,
     )
 
 
 def streamed_fields(point: PointReader, readers: Sequence[RunReader], *, is_state: bool) -> Iterator[RecordFields]:
     """The `fields` of those `streamed_records` that have a key."""
 
-    def twin() -> Iterator[RecordFields]:
+    def python_fallback() -> Iterator[RecordFields]:
         return (record.fields for record in (point.state() if is_state else point.everything()) if record.key)
 
-    return _streamed(point, readers, native.extension.PointMerger.take_fields, twin, is_state=is_state)
+    return _streamed(point, readers, native.extension.PointMerger.take_fields, python_fallback, is_state=is_state)
 
 
 def deleted_keys(frames: Iterator[tuple[bytes, int]], revisions: range) -> list[bytes] | None:
@@ -207,7 +211,7 @@ def _streamed[Item](
     point: PointReader,
     readers: Sequence[RunReader],
     take: Callable[[native.extension.PointMerger], list[Item]],
-    twin: Callable[[], Iterator[Item]],
+    python_fallback: Callable[[], Iterator[Item]],
     *,
     is_state: bool,
 ) -> Iterator[Item]:
@@ -226,9 +230,9 @@ def _streamed[Item](
     finally:
         pool.shutdown(wait=False, cancel_futures=True)
     if merger.is_unusual:
-        yield from islice(twin(), given, None)
+        yield from islice(python_fallback(), given, None)
     elif point.has_digest and merger.digest != (point.facts.state_digest if is_state else point.facts.records_digest):
-        deque(twin(), maxlen=0)  # it can name the damaged file
+        deque(python_fallback(), maxlen=0)  # it can name the damaged file
         point.require_digest(merger.digest, is_state=is_state)
 
 

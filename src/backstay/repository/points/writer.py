@@ -202,7 +202,7 @@ def _commit(
 ) -> Manifest:
     names = frozenset(run.name for run in runs)
 
-    def look_at(manifest: Manifest) -> None:
+    def inspect_command(manifest: Manifest) -> None:
         _refuse_swept(names, manifest)
         draft.confirm()
 
@@ -225,7 +225,7 @@ def _commit(
         ),
         writer.key,
         since=tip.since,
-        meanwhile=look_at,
+        meanwhile=inspect_command,
     )
 
 

@@ -55,7 +55,7 @@ class Promise:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class RecordedTrouble:
+class RecordedProblem:
     """A trouble in a verdict. `cause` is the code of the error or finding behind it, if only the host could see that."""
 
     code: str
@@ -95,7 +95,7 @@ class Entry:
     last_discarded: datetime | None = None
     """Of a recovery: the time of the last discarded write, if it is known."""
     promise: Promise | None = None
-    troubles: tuple[RecordedTrouble, ...] = ()
+    troubles: tuple[RecordedProblem, ...] = ()
     outage: bool = False
     """Of a verdict: whether its host has found no member of etcd serving, in several runs."""
     auth_changed: datetime | None = None

@@ -88,7 +88,7 @@ class Journal(Protocol):
     """Writes entries to disk (`DurableStore.submit`)."""
 
     @property
-    def gate(self) -> extension.Gate | None:
+    def watermark(self) -> extension.Watermark | None:
         """Tells the extension which entries are on disk, so that it sends replies without Python. None if Python writes the log."""
         ...
 

@@ -149,10 +149,10 @@ class Calls(grpc.GenericRpcHandler):
 
             return grpc.stream_stream_rpc_method_handler(converse, self._open)
 
-        async def tell(body: bytes | Status, context: Context) -> None:
+        async def notify(body: bytes | Status, context: Context) -> None:
             await self._run(op, body, context, token, reads=False)
 
-        return grpc.unary_stream_rpc_method_handler(tell, self._open)
+        return grpc.unary_stream_rpc_method_handler(notify, self._open)
 
     async def _run(self, op: Op, body: bytes | Status, context: Context, token: Token, *, reads: bool) -> None:
         traffic = self._traffic

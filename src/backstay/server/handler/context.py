@@ -14,7 +14,7 @@ from backstay.server.handler.host_interface import Hosting, ServedMember
 from backstay.server.handler.service import Answer
 from backstay.server.identity import MemberIdentity
 from backstay.store.apply.permissions import Login
-from backstay.store.engine import Engine, Outcome
+from backstay.store.engine import Engine, RequestResult
 from backstay.store.engine.engine import NOBODY
 from backstay.store.engine.validation import check_shape
 from backstay.store.read_view import ReadBudget
@@ -68,7 +68,7 @@ class HandlerContext:
 
     def execute(
         self, body: Message, identity: Login = NOBODY, encoded: bytes | None = None, budget: ReadBudget | None = None
-    ) -> Outcome:
+    ) -> RequestResult:
         """Execute a request, and add its log entry to `entries`. See `Engine.execute`. Raises `Refused`."""
         try:
             outcome = self.engine.execute(body, identity, encoded, budget)

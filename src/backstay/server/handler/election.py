@@ -140,7 +140,7 @@ class Observe(OneRequestStream):
         watched = self._watching.watch(spec, lambda batch: self._changed(stream, batch))
         self._observers[stream] = _Observer(prefix, caller, watched)
         if found is not None:
-            self._tell(stream, found, self._context.engine.state.revision)
+            self._notify(stream, found, self._context.engine.state.revision)
 
     def _changed(self, stream: StreamId, batch: WatchBatch) -> None:
         observer = self._observers[stream]
@@ -150,7 +150,7 @@ class Observe(OneRequestStream):
             if item.mod_revision <= observer.read_at:
                 continue
             if (not observer.leader and not is_deletion) or (item.key == observer.leader and not is_deletion):
-                self._tell(stream, item, batch.revision)
+                self._notify(stream, item, batch.revision)
             elif item.key == observer.leader:
                 observer.leader, observer.read_at = b"", self._context.engine.state.revision
                 try:
@@ -160,9 +160,9 @@ class Observe(OneRequestStream):
                     self._context.transport.finish(stream, status_codes.UNKNOWN, refused.refusal.text)
                     return
                 if found is not None:
-                    self._tell(stream, found, self._context.engine.state.revision)
+                    self._notify(stream, found, self._context.engine.state.revision)
 
-    def _tell(self, stream: StreamId, item: KeyValue, revision: int) -> None:
+    def _notify(self, stream: StreamId, item: KeyValue, revision: int) -> None:
         self._observers[stream].leader = item.key
         response = election_pb2.LeaderResponse(header=self._context.header(revision), kv=encode_pair(item))
         if self._context.transport.send(stream, response.SerializeToString()) > SLOW_BYTES:

@@ -46,7 +46,7 @@ from backstay.server.handler.response_encoder import (
 from backstay.server.handler.service import Answer, StreamMethod
 from backstay.store import range_request
 from backstay.store.apply.permissions import Login
-from backstay.store.engine import Outcome
+from backstay.store.engine import RequestResult
 from backstay.store.read_view import ReadBudget
 from backstay.store.request_errors import Refused
 from backstay.store.responses import DeleteAnswer, PutAnswer, RangeAnswer, TxnAnswer
@@ -218,11 +218,11 @@ class KvService:
         assert isinstance(outcome.answer, TxnAnswer)
         return encode_txn_response(self._context.header(outcome.revision), outcome.answer)
 
-    def _answer_later(self, call: CallId, outcome: Outcome, oldest: Revision) -> Reply:
+    def _answer_later(self, call: CallId, outcome: RequestResult, oldest: Revision) -> Reply:
         self._long_reads.begin(call, self._answer_in_slices(call, outcome), oldest)
         return None
 
-    def _answer_in_slices(self, call: CallId, outcome: Outcome) -> Iterator[None]:
+    def _answer_in_slices(self, call: CallId, outcome: RequestResult) -> Iterator[None]:
         assert isinstance(outcome.answer, RangeAnswer | DeleteAnswer | TxnAnswer)
         try:
             parts = yield from response_in_slices(self._context.header_bytes(outcome.revision), outcome.answer)

@@ -54,10 +54,10 @@ class Health:
         if request.method != "GET":
             return only("GET")
         reason = await self._reason(request)
-        said = json.dumps({"health": "false" if reason else "true", "reason": reason}, separators=(",", ":"))
+        reported = json.dumps({"health": "false" if reason else "true", "reason": reason}, separators=(",", ":"))
         if reason:
-            return text(HTTPStatus.SERVICE_UNAVAILABLE, said + "\n")
-        return Response(HTTPStatus.OK, TEXT, said.encode())
+            return text(HTTPStatus.SERVICE_UNAVAILABLE, reported + "\n")
+        return Response(HTTPStatus.OK, TEXT, reported.encode())
 
     async def live(self, request: Request) -> Response:
         """`/livez` and `/livez/NAME`."""

@@ -43,21 +43,21 @@ class ListenerCertificates[Made]:
     def __init__(self, files: TlsFiles, make: Callable[[TlsFiles], Made]) -> None:
         self.files = files
         self._make = make
-        self._stamp = self._look()
+        self._stamp = self._check()
         self.current = self._read()
         """The TLS configuration for the next handshake."""
-        self._revoked, self._revoked_stamp = _read_revoked(files.revoked), _look_at(files.revoked)
+        self._revoked, self._revoked_stamp = _read_revoked(files.revoked), _inspect(files.revoked)
 
     def reload(self) -> None:
         """Read the files now. If this raises `ServerCertificateUnusable`, the old certificates stay in use."""
-        stamp, revoked_stamp = self._look(), _look_at(self.files.revoked)
+        stamp, revoked_stamp = self._check(), _inspect(self.files.revoked)
         current, revoked = self._renewed(), _read_revoked(self.files.revoked)
         self.current, self._stamp = current, stamp
         self._revoked, self._revoked_stamp = revoked, revoked_stamp
 
     def reload_if_changed(self) -> None:
         """Read the files again if they have changed. Call this before every handshake."""
-        stamp = self._look()
+        stamp = self._check()
         if stamp == self._stamp:
             return
         try:
@@ -94,7 +94,7 @@ class ListenerCertificates[Made]:
         return Peer(address, name, alternatives)
 
     def _revoked_now(self, path: Path) -> frozenset[int]:
-        stamp = _look_at(path)
+        stamp = _inspect(path)
         if stamp != self._revoked_stamp:
             self._revoked_stamp = stamp
             try:
@@ -107,9 +107,9 @@ class ListenerCertificates[Made]:
                 )
         return self._revoked
 
-    def _look(self) -> Stamp:
+    def _check(self) -> Stamp:
         files = self.files
-        return (*_look_at(files.certificate), *_look_at(files.key), *_look_at(files.trusted_authority))
+        return (*_inspect(files.certificate), *_inspect(files.key), *_inspect(files.trusted_authority))
 
     def _read(self) -> Made:
         _check_pair(self.files)
@@ -147,7 +147,7 @@ def _identify(certificate: bytes) -> tuple[str | None, tuple[str, ...], int, tup
     return name, hosts_of(leaf), leaf.serial_number, lifetime
 
 
-def _look_at(path: Path | None) -> Stamp:
+def _inspect(path: Path | None) -> Stamp:
     if path is None:
         return ()
     try:

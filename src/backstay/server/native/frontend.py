@@ -56,11 +56,11 @@ class NativeFrontend:
         self._certificates = {
             index: _certificates(listener.tls) for index, listener in enumerate(listeners) if listener.tls is not None
         }
-        gate = journal.gate or native.extension.Gate()
+        watermark = journal.watermark or native.extension.Watermark()
         self._wire = native.extension.Wire(
-            _methods(), _EVENTS, (identity.cluster, identity.member, identity.term), _options(calls), gate
+            _methods(), _EVENTS, (identity.cluster, identity.member, identity.term), _options(calls), watermark
         )
-        self.inbox = WireInbox(handler, journal, self._wire, gate, failed=self._failed)
+        self.inbox = WireInbox(handler, journal, self._wire, watermark, failed=self._failed)
         self.traffic = WireTraffic(self._wire, journal)
         self.ports: tuple[int, ...] = ()
         self._listeners = listeners
@@ -206,7 +206,7 @@ class WireTraffic(Traffic):
             if handling:
                 durations = self.handling.setdefault(op, Durations(HANDLING_BOUNDS))
                 durations.add(handling, seconds)
-            if self._journal.gate is not None and any(held):
+            if self._journal.watermark is not None and any(held):
                 self._journal.waited(op, held, held_seconds)
         received_bytes, sent_bytes = self._wire.take_bytes()
         self.received_bytes += received_bytes

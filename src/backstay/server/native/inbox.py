@@ -38,14 +38,14 @@ class WireInbox(Inbox):
         handler: Handler,
         journal: Journal,
         wire: extension.Wire,
-        gate: extension.Gate,
+        watermark: extension.Watermark,
         *,
         failed: Callable[[BackstayError], None],
     ) -> None:
         super().__init__(handler, journal, failed=failed)
         self._wire = wire
-        self._gate = gate
-        self._is_opened_here = journal.gate is None
+        self._watermark = watermark
+        self._is_opened_here = journal.watermark is None
         """Whether this object must update the gate, because the journal runs in Python."""
         self._wire_failure: Exception | None = None
         """What the handler has raised on the wire's thread. No call may be handled after it."""
@@ -193,36 +193,36 @@ class WireInbox(Inbox):
             super()._write(entries)
         else:
             self._journal.submit(entries, None)
-            self._submitted = self._gate.submitted
+            self._submitted = self._watermark.submitted
 
     def _flush(self) -> None:
         if self._given:
-            self._durable = self._gate.durable
+            self._durable = self._watermark.durable
             super()._flush()
             if self._held and not self._is_opened_here:
-                self._wire.tell_when_durable()
+                self._wire.notify_when_durable()
         self._wire.flush(self._submitted)
 
     def _journalled(self, submission: int, size_bytes: int, failure: BackstayError | None) -> None:
         if failure is None:
-            self._gate.reach(submission)
+            self._watermark.reach(submission)
         else:
-            self._gate.fail(str(failure))
+            self._watermark.fail(str(failure))
         super()._journalled(submission, size_bytes, failure)
 
-    def gate_moved(self) -> None:
+    def watermark_advanced(self) -> None:
         """Send the answers over HTTP/1.1 that were held for the journal."""
-        self._durable = self._gate.durable
+        self._durable = self._watermark.durable
         self._journal_moved(None)
 
-    def gate_broken(self) -> None:
+    def journal_failed(self) -> None:
         """Stop, because the journal has failed."""
         if not self._is_opened_here:
             self._guarded(lambda: self._journal.submit((), None))  # this raises the journal's error
 
     def _fail(self, failure: BackstayError) -> None:
         if self._is_opened_here:
-            self._gate.fail(str(failure))
+            self._watermark.fail(str(failure))
         super()._fail(failure)
 
 

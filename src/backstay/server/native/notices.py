@@ -48,8 +48,8 @@ class NoticeHandler:
         self._http_clients: dict[Conn, tuple[Conn, _Joining]] = {}
         """For each client of HTTP/1.1, by its number in the wire: its number in the inbox, and the task that connects it."""
         self._answers: dict[str, Callable[..., None]] = {
-            "durable": inbox.gate_moved,
-            "journal_failed": inbox.gate_broken,
+            "durable": inbox.watermark_advanced,
+            "journal_failed": inbox.journal_failed,
             "room": inbox.producer.make_more,
             "abandoned": inbox.producer.abandon,
             "handshake": self._handshake,

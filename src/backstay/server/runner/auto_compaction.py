@@ -59,13 +59,13 @@ class RevisionCompaction:
 
     def __init__(self, revisions: int, now: float) -> None:
         self._revisions = revisions
-        self._next_look = now + REVISION_INTERVAL
+        self._next_check = now + REVISION_INTERVAL
         self._last_revision = Revision(0)
 
     def due(self, now: float, current: Revision) -> Revision | None:
-        if now < self._next_look:
+        if now < self._next_check:
             return None
-        self._next_look = now + REVISION_INTERVAL
+        self._next_check = now + REVISION_INTERVAL
         wanted = Revision(current - self._revisions)
         return wanted if wanted > 0 and wanted != self._last_revision else None
 

@@ -175,9 +175,9 @@ class StoreRunner:
     # --- `Journal`, for the transport ---
 
     @property
-    def gate(self) -> extension.Gate | None:
-        """See `Journal.gate`."""
-        return self.store.journal.gate if self.store is not None else None
+    def watermark(self) -> extension.Watermark | None:
+        """See `Journal.watermark`."""
+        return self.store.journal.watermark if self.store is not None else None
 
     def submit(self, entries: Sequence[bytes], done: Done | None) -> None:
         """See `Journal.submit`. Raises `JournalStopped`."""

@@ -74,7 +74,7 @@ _MEMBER = (
         "Maximum number of snapshot files to retain.",
         _ACCEPTED,
         "backstay retains only the latest snapshot file",
-        etcd_says="--max-snapshots is deprecated in 3.6 and will be decommissioned in 3.8.",
+        etcd_error="--max-snapshots is deprecated in 3.6 and will be decommissioned in 3.8.",
     ),
     Flag(
         "max-wals",
@@ -216,7 +216,7 @@ _CLUSTERING = (
         "Deprecation phase of the v2 store.",
         _ACCEPTED,
         _NO_V2,
-        etcd_says="--v2-deprecation is deprecated and scheduled for removal in v3.8. The default value is enforced, "
+        etcd_error="--v2-deprecation is deprecated and scheduled for removal in v3.8. The default value is enforced, "
         "ignoring user input.",
     ),
 )
@@ -342,7 +342,7 @@ _FEATURES = (
         "Threshold for defragmenting at startup.",
         _ACCEPTED,
         _NO_BBOLT,
-        etcd_says="Skipping defragmentation",
+        etcd_error="Skipping defragmentation",
     ),
     Flag("max-learners", _NUMBER, "1", "Maximum number of learners in the cluster.", _ACCEPTED, _NO_PEERS),
     Flag("compaction-sleep-interval", _DURATION, "", "Pause between compaction batches.", _ACCEPTED, _NO_BBOLT),

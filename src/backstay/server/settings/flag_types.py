@@ -57,7 +57,7 @@ class Flag:
     standing: FlagSupport = FlagSupport.SUPPORTED
     remark: str = ""
     choices: tuple[str, ...] = ()
-    etcd_says: str = ""
+    etcd_error: str = ""
     """etcd's own log message for this flag. People and tools search for it."""
 
     @property

@@ -124,8 +124,8 @@ def _check_support(flag: Flag, texts: Texts, notices: list[Notice]) -> None:
             why=f"`backstay serve` does not implement this etcd feature: {flag.meaning}",
             next_step=flag.remark,
         )
-    if flag.etcd_says:
-        notices.append(Notice(flag.etcd_says, warns=False))
+    if flag.etcd_error:
+        notices.append(Notice(flag.etcd_error, warns=False))
     fields = {"flag": name, name: value, "reason": flag.remark}
     notices.append(Notice("the setting has no effect in backstay", warns=False, fields=fields))
 

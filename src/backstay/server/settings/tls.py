@@ -60,11 +60,11 @@ def read_tls(
                 "set --cert-file and --key-file (you can create them with `backstay pki`), or use --auto-tls",
             )
         if not url.secure and tls.certificate is not None:
-            said = "The scheme of client URL is HTTP while client key/cert files are presented; ignored client key/cert files"
-            notices.append(Notice(said, fields={"client-url": url.text}))
+            text = "The scheme of client URL is HTTP while client key/cert files are presented; ignored client key/cert files"
+            notices.append(Notice(text, fields={"client-url": url.text}))
         elif not url.secure and tls.requires_client_certificate:
-            said = "The scheme of client URL is HTTP while --client-cert-auth is enabled; ignored client cert auth"
-            notices.append(Notice(said, fields={"client-url": url.text}))
+            text = "The scheme of client URL is HTTP while --client-cert-auth is enabled; ignored client cert auth"
+            notices.append(Notice(text, fields={"client-url": url.text}))
     return tls
 
 

@@ -60,7 +60,7 @@ class Witness:
             while self._next[0] < key:
                 self._skip_missing()
             if self._next[0] == key:
-                if self._next[1] != value and self._is_sound(self._next) and not self._is_damage(self._next, value):
+                if self._next[1] != value and self._is_valid(self._next) and not self._is_damage(self._next, value):
                     raise self._disagreement()
                 self._next = next(own, _END)
             yield element
@@ -71,11 +71,11 @@ class Witness:
             self._skip_missing()
         if self.is_silent:
             return 0
-        newest = filter(self._is_sound, deque(chain([self._next], self._elements), maxlen=_NEWEST_CANDIDATES))
+        newest = filter(self._is_valid, deque(chain([self._next], self._elements), maxlen=_NEWEST_CANDIDATES))
         return max((mvcc.decode_revision(key).main for key, _, _ in newest), default=0)
 
     def _skip_missing(self) -> None:
-        if not self._may_be_compacted(self._next) and self._is_sound(self._next):
+        if not self._may_be_compacted(self._next) and self._is_valid(self._next):
             raise self._disagreement()
         self._next = next(self._elements, _END)
 
@@ -83,7 +83,7 @@ class Witness:
         """Whether the backup's compaction explains why the result lacks a record."""
         return int.from_bytes(element[0][:8]) <= self._compact_revision
 
-    def _is_sound(self, element: _Stored) -> bool:
+    def _is_valid(self, element: _Stored) -> bool:
         return True
 
     def _is_damage(self, element: _Stored, expected: bytes) -> bool:
@@ -144,9 +144,9 @@ class DatabaseWitness(Witness):
         has_survived = self._is_compacted and leaf is not None and len(key) == mvcc.KEY_SIZE and bool(value)
         return super()._may_be_compacted(element) and not has_survived
 
-    def _is_sound(self, element: _Stored) -> bool:
+    def _is_valid(self, element: _Stored) -> bool:
         key, _, leaf = element
-        return leaf is None or self._remains.pages.is_sound(key, leaf)
+        return leaf is None or self._remains.pages.is_intact(key, leaf)
 
     def _is_damage(self, element: _Stored, expected: bytes) -> bool:
         """Whether damage explains why the database differs, and not another history. Damage never changes the length."""

@@ -76,14 +76,14 @@ def _other_buckets(
         if name == schema.KEY:
             continue
         items, holes = read_bucket(damaged.database, header)
-        entries[name] = {key: value for key, value in items.items() if _is_sound(name, key, value)}
+        entries[name] = {key: value for key, value in items.items() if _is_valid(name, key, value)}
         lost = [*(hole.lower for hole in holes), *(items.keys() - entries[name].keys())]
         missing += [MissingEntry(name.decode("utf-8", "backslashreplace"), key) for key in sorted(lost)]
     absent = [bucket for bucket in schema.BUCKETS if bucket not in roots.headers and bucket != schema.KEY]
     return entries, (*missing, *(MissingEntry(name.decode(), b"") for name in absent))
 
 
-def _is_sound(bucket: bytes, key: bytes, value: bytes) -> bool:
+def _is_valid(bucket: bytes, key: bytes, value: bytes) -> bool:
     contents = Contents()
     contents.take(bucket, key, value)
     return not any(finding.severity is Severity.ERROR for finding in contents.findings)

@@ -42,8 +42,8 @@ def is_overwritten(buffer: Buffer, page_size: int, start: int, end: int) -> bool
 def _begins_a_page(block: bytes, number: int) -> bool:
     if len(block) < layout.HEADER_SIZE:
         return False
-    said, flags, _, _ = layout.PAGE_HEADER.unpack_from(block)
-    return bool(said == number and flags in (layout.FLAG_BRANCH, layout.FLAG_LEAF, layout.FLAG_FREELIST))
+    page_number, flags, _, _ = layout.PAGE_HEADER.unpack_from(block)
+    return bool(page_number == number and flags in (layout.FLAG_BRANCH, layout.FLAG_LEAF, layout.FLAG_FREELIST))
 
 
 def _kind(block: bytes) -> bytes | str:

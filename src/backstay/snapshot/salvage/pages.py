@@ -129,9 +129,9 @@ class PageRecords:
                 for _, key, value, end in spans:
                     yield data[key:value], data[value:end], found
 
-    def is_sound(self, key: bytes, leaf: Found) -> bool:
+    def is_intact(self, key: bytes, leaf: Found) -> bool:
         """Whether an iteration would give the record with this key."""
-        return any(item.key == key for item in self._sound(leaf, Origin.TREE))
+        return any(item.key == key for item in self._intact(leaf, Origin.TREE))
 
     def _parts(self) -> Iterator[range | Hole]:
         """The holes, and between them positions in `_leaves`."""
@@ -163,7 +163,7 @@ class PageRecords:
 
     def _on_leaves(self, start: int, end: int) -> Iterator[Item]:
         for position in range(start, end):
-            yield from self._sound(self._leaf(position), Origin.TREE)
+            yield from self._intact(self._leaf(position), Origin.TREE)
             if position % _ADVANCE_PAGES == 0:
                 self._advance()
 
@@ -175,7 +175,7 @@ class PageRecords:
             )
         return found
 
-    def _sound(self, found: Found, origin: Origin) -> Iterator[Item]:
+    def _intact(self, found: Found, origin: Origin) -> Iterator[Item]:
         """The valid records of one leaf; damaged ones are added to `damaged`."""
         data, spans, _ = found.elements
         size, data_at = self._database.page_size, found.data_at
@@ -231,7 +231,7 @@ class PageRecords:
         while waiting or heads:
             while waiting and (not heads or waiting[-1].first <= heads[0][0]):
                 stray = waiting.pop()
-                self._push(heads, stray, self._sound(self._pieces(stray.number)[stray.piece], Origin.STRAY))
+                self._push(heads, stray, self._intact(self._pieces(stray.number)[stray.piece], Origin.STRAY))
             if not heads:
                 continue
             least, holders = heads[0][0], []

@@ -42,7 +42,7 @@ def _write(salvage: Salvage, target: Path, disk: Disk, progress: Progress) -> st
         file = SnapshotFile(durable, page_size)
         built = build_canonical(_elements(salvage), _records(salvage), page_size=page_size, sink=file.add)
         sha256 = file.finish(built, target)
-        _refuse_unsound(durable.path, target, progress)
+        _refuse_invalid(durable.path, target, progress)
         salvage.damaged.require_unchanged()
     return sha256.hex()
 
@@ -76,7 +76,7 @@ def _meta(salvage: Salvage, found: Mapping[bytes, bytes]) -> dict[bytes, bytes]:
     return meta
 
 
-def _refuse_unsound(written: Path, target: Path, progress: Progress) -> None:
+def _refuse_invalid(written: Path, target: Path, progress: Progress) -> None:
     """Raise `RestoreUnproven` if the new file fails the verification, because a server would not notice the damage."""
     with open_file(written) as store:
         verification = verify(store, Level.COHERENT, progress=progress)

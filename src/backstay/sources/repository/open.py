@@ -21,7 +21,7 @@ def open_point(
 
     The value of a user's --at, which may be missing, goes to `resolve.chosen_state.choose_state` instead.
     """
-    points = read_candidates(repository, at, cluster).require_sound().of_cluster(cluster)
+    points = read_candidates(repository, at, cluster).require_intact().of_cluster(cluster)
     return open_state(repository, choose(repository, points, at), close)
 
 

@@ -82,9 +82,9 @@ class Journal:
         return self._writer.timings
 
     @property
-    def gate(self) -> native.extension.Gate | None:
+    def watermark(self) -> native.extension.Watermark | None:
         """Tells the extension which submissions are durable; None if the journal runs in Python."""
-        return self._writer.gate if isinstance(self._writer, NativeLogWriter) else None
+        return self._writer.watermark if isinstance(self._writer, NativeLogWriter) else None
 
     def submit(self, entries: Sequence[bytes], done: Done | None = None) -> int:
         """Append encoded requests and `MembershipEntry`s, in order; returns the index of the last.
@@ -165,7 +165,7 @@ class NativeLogWriter:
             last_index=start.last_index,
             segment_size=start.segment_size,
         )
-        self.gate = self._log.gate
+        self.watermark = self._log.watermark
 
     @property
     def failure(self) -> BackstayError | None:

@@ -190,7 +190,7 @@ def _refuse_file(directory: Path) -> None:
         )
 
 
-def mend_directory(directory: Path, disk: StoreDisk) -> None:
+def repair_directory(directory: Path, disk: StoreDisk) -> None:
     """Close the version gaps in the database of a stopped store, for a real etcd. Needs no encryption keys.
 
     Raises `DirectoryInUse`, `FormatError`, and errors of writing.
@@ -225,11 +225,11 @@ def _without_version_gaps(
         return database, [GAPS_LEFT.at(DATABASE, f"the file could not be rewritten: {problem.what}")]
     _log.info("repaired non-consecutive key version numbers that an earlier release had written to %s", path)
     state.index.compact(stored_compact_revision(database))  # the index must not name records that the new file lacks
-    mended = open_base(path)
-    state.base = Base(mended)
+    repaired = open_base(path)
+    state.base = Base(repaired)
     state.base.load_versions()
     unmap(database.buffer)
-    return mended, []
+    return repaired, []
 
 
 def _lock_files(locks: DirectoryLocks, database: Path, wal_dir: Path) -> None:

@@ -5,6 +5,6 @@ durable.
 """
 
 from backstay.store.engine.engine import Engine
-from backstay.store.engine.options import EngineOptions, Outcome
+from backstay.store.engine.options import EngineOptions, RequestResult
 
-__all__ = ["Engine", "EngineOptions", "Outcome"]
+__all__ = ["Engine", "EngineOptions", "RequestResult"]

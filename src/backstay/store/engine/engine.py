@@ -28,7 +28,7 @@ from backstay.store.apply import apply_request, cluster
 from backstay.store.apply.permissions import Login, check_permission
 from backstay.store.apply.transactions import run_txn
 from backstay.store.engine.log_entries import LogEntries, encode_update
-from backstay.store.engine.options import EngineOptions, Outcome
+from backstay.store.engine.options import EngineOptions, RequestResult
 from backstay.store.engine.permissions import check_attached, check_rights, require_administrator, require_identity
 from backstay.store.engine.validation import changes_nothing, check_shape, is_read_only, refuse_writes
 from backstay.store.hashkv import plan_hash_kv
@@ -101,7 +101,7 @@ class Engine:
 
     def execute(
         self, body: Message, identity: Login = NOBODY, encoded: bytes | None = None, budget: ReadBudget | None = None
-    ) -> Outcome:
+    ) -> RequestResult:
         """Execute a request. Raises `Refused`. If the refusal raises an alarm, `take_raised` returns the log entry of the alarm.
 
         If `body` is a transaction, `encoded` may contain its protobuf encoding, so that it is not encoded again. With a
@@ -114,10 +114,10 @@ class Engine:
         if isinstance(body, requests.Range):
             check_permission(self.state, identity, body)
             answer = WriteBatch(self.state, budget).read_range(body)
-            return Outcome(answer.revision, answer)
+            return RequestResult(answer.revision, answer)
         if isinstance(body, requests.Txn) and is_read_only(body):
             check_permission(self.state, identity, body)
-            return Outcome(self.state.revision, run_txn(self.state, body, WriteBatch(self.state, budget)))
+            return RequestResult(self.state.revision, run_txn(self.state, body, WriteBatch(self.state, budget)))
         check_rights(self.state, identity, body)
         body = completed(body, self.state, self._random, self.passwords)
         request = Request(body, self._entries.take_number(), identity.username, identity.auth_revision)
@@ -137,7 +137,7 @@ class Engine:
         if entry is not None and applied.sealed is not None:
             entry = encode_request(replace(request, body=applied.sealed))
         self._notify(body, applied.answer if isinstance(applied.answer, LeaseAnswer) else None, applied.records)
-        return Outcome(self.state.revision, applied.answer, entry)
+        return RequestResult(self.state.revision, applied.answer, entry)
 
     def new_learner(self, peer_urls: tuple[str, ...]) -> Member:
         """A learner to be added now. Its id is computed from its URLs and the present time."""

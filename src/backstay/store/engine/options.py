@@ -28,7 +28,7 @@ class EngineOptions:
     """For serving a backup: every change is refused, and no lease expires."""
 
 
-class Outcome(NamedTuple):
+class RequestResult(NamedTuple):
     """The result of a request: the revision for the header, the answer, and the entry to journal, if there is one."""
 
     revision: Revision

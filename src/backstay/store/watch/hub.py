@@ -424,7 +424,7 @@ def _as_stored(item: KeyValue) -> KeyValue:
 # Each call stops after a few thousand keys or records, so that the store can serve other calls in between.
 
 
-MOST_LOOKED_AT = 5_000
+MAX_SCANNED = 5_000
 """Keys or records to read in one call, which takes a few milliseconds."""
 
 
@@ -438,7 +438,7 @@ class Missed(NamedTuple):
 def missed(state: StoreState, within: KeyRange, first: int) -> Missed:
     """The next records inside `within`, from revision `first` on. `first` must not be compacted. Raises `FormatError`."""
     newest, compacted = state.revision, state.compact_revision
-    found = state.index.between(within, first, newest, min(newest - first + 1, MOST_LOOKED_AT))
+    found = state.index.between(within, first, newest, min(newest - first + 1, MAX_SCANNED))
     if found is not None:
         return Missed(found, newest)
     found = []
@@ -447,7 +447,7 @@ def missed(state: StoreState, within: KeyRange, first: int) -> Missed:
         before, main = main, packed >> MAIN_SHIFT
         if main > newest:  # the state is a view of an older revision
             break
-        if looked_at >= MOST_LOOKED_AT and main != before:
+        if looked_at >= MAX_SCANNED and main != before:
             return Missed(found, before)
         if within.holds(key) and _is_kept(state, key, packed, compacted):
             found.append((packed, key))

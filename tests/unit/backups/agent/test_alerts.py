@@ -29,7 +29,7 @@ from backstay.backups.agent.alerts import (
     due_message,
     read_alert,
 )
-from backstay.backups.agent.problems import Problem, Trouble
+from backstay.backups.agent.problems import Problem, ProblemSet
 from backstay.durable import LocalDisk
 from backstay.errors import BackstayError
 from backstay.history.holds import suspicion_finding
@@ -38,7 +38,7 @@ from tests.support.backups.timer_hosts import timer_hosts
 from tests.support.services.alert_servers import web_hook
 
 NOW = datetime(2026, 12, 24, 18, 30, tzinfo=UTC)
-FAILS = Trouble.of([Problem(copy="far", code="storage-unreachable", evidence="it is down")])
+FAILS = ProblemSet.of([Problem(copy="far", code="storage-unreachable", evidence="it is down")])
 MESSAGE = Message("shop", "failing", "Backups of shop fail", "far: it is down\n")
 
 
@@ -100,17 +100,17 @@ def test_a_refused_receiver_gets_a_suggestion(text: str, hint: str) -> None:
 @pytest.mark.parametrize(
     ("trouble", "told", "state"),
     [
-        (Trouble(), LastAlert(), None),
+        (ProblemSet(), LastAlert(), None),
         (FAILS, LastAlert(), "failing"),
         (FAILS, LastAlert(FAILS.codes, NOW - timedelta(hours=1)), None),
         (FAILS, LastAlert(FAILS.codes, NOW - REMIND_AFTER), "failing"),
         (FAILS, LastAlert(("near storage-full",), NOW), "failing"),
         (FAILS, LastAlert(FAILS.codes, NOW + timedelta(days=300)), "failing"),
-        (Trouble(), LastAlert(FAILS.codes, NOW), "ok"),
+        (ProblemSet(), LastAlert(FAILS.codes, NOW), "ok"),
     ],
 )
 def test_a_message_is_due_when_something_changes_and_once_a_day(
-    trouble: Trouble, told: LastAlert, state: str | None
+    trouble: ProblemSet, told: LastAlert, state: str | None
 ) -> None:
     message = due_message("shop", trouble, told, NOW)
     assert (message.state if message is not None else None) == state
@@ -257,10 +257,10 @@ def test_sent_alerts_are_remembered_and_failed_alerts_are_retried(tmp_path: Path
     alarm = Alarm(read_receiver(str(page)), tmp_path / "state" / "alert", "shop", LocalDisk())
     (tmp_path / "down").touch()
     with pytest.raises(BackstayError):
-        alarm.tell(FAILS, NOW, {"PATH": "/usr/bin:/bin"})
+        alarm.send(FAILS, NOW, {"PATH": "/usr/bin:/bin"})
     (tmp_path / "down").unlink()
-    for trouble in (FAILS, FAILS, None, Trouble(), Trouble()):
-        alarm.tell(trouble, NOW, {"PATH": "/usr/bin:/bin"})
+    for trouble in (FAILS, FAILS, None, ProblemSet(), ProblemSet()):
+        alarm.send(trouble, NOW, {"PATH": "/usr/bin:/bin"})
     said = (tmp_path / "got").read_text()
     assert (said.count("far: it is down"), said.count("in the last run succeeded and were verified")) == (2, 1)
 
@@ -274,27 +274,27 @@ class Pager:
             str(program(directory / "page", f'echo $BACKSTAY_ALERT_STATE >>"{directory}/got"'))
         )
 
-    def tell(self, trouble: Trouble | None, minutes: float = 0, topic: Topic = CHECKS) -> list[str]:
+    def tell(self, trouble: ProblemSet | None, minutes: float = 0, topic: Topic = CHECKS) -> list[str]:
         """The states of the messages that this news causes."""
         got = self._directory / "got"
         got.write_text("")
         alarm = Alarm(self._receiver, self._directory / "alert-x", "shop", LocalDisk(), topic)
-        alarm.tell(trouble, NOW + timedelta(minutes=minutes), {"PATH": "/usr/bin:/bin"})
+        alarm.send(trouble, NOW + timedelta(minutes=minutes), {"PATH": "/usr/bin:/bin"})
         return got.read_text().split()
 
 
 def test_a_trouble_of_a_copy_lasts_until_that_copy_was_checked_again(tmp_path: Path) -> None:
     pager = Pager(tmp_path)
     assert pager.tell(FAILS) == ["failing"]
-    assert pager.tell(Trouble(unchecked=("far",)), 60) == pager.tell(None, 120) == []
+    assert pager.tell(ProblemSet(unchecked=("far",)), 60) == pager.tell(None, 120) == []
     assert pager.tell(None, 24 * 60) == ["failing"]
-    assert pager.tell(Trouble(unchecked=("near",)), 25 * 60) == ["ok"]
+    assert pager.tell(ProblemSet(unchecked=("near",)), 25 * 60) == ["ok"]
 
 
 def test_a_trouble_that_an_earlier_release_has_told_is_not_told_twice_and_ends(tmp_path: Path) -> None:
     pager = Pager(tmp_path)
     (tmp_path / "alert-x").write_text(json.dumps({"codes": FAILS.codes, "time": NOW.isoformat()}))
-    assert [pager.tell(None, 1), pager.tell(FAILS, 2), pager.tell(Trouble(), 3)] == [[], [], ["ok"]]
+    assert [pager.tell(None, 1), pager.tell(FAILS, 2), pager.tell(ProblemSet(), 3)] == [[], [], ["ok"]]
 
 
 def test_a_problem_whose_details_are_in_a_second_list_is_read_whole(tmp_path: Path) -> None:
@@ -310,7 +310,7 @@ def test_a_problem_whose_details_are_in_a_second_list_is_read_whole(tmp_path: Pa
 
 def test_an_archive_that_is_starting_causes_no_alert(tmp_path: Path) -> None:
     pager = Pager(tmp_path)
-    news = ((FAILS, 0), (None, 11), (Trouble(), 12), (FAILS, 30), (FAILS, 40), (Trouble(), 50))
+    news = ((FAILS, 0), (None, 11), (ProblemSet(), 12), (FAILS, 30), (FAILS, 40), (ProblemSet(), 50))
     assert [pager.tell(*each, STALLED_ARCHIVE) for each in news] == [[], [], [], [], ["failing"], ["ok"]]
 
 
@@ -345,7 +345,7 @@ def test_ntfy_gets_plain_text_with_a_title_and_slack_gets_no_markup() -> None:
 def test_a_slow_receiver_is_given_up_and_its_token_is_not_shown(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(alert_delivery, "PATIENCE_SECONDS", 0.1)
+    monkeypatch.setattr(alert_delivery, "WAIT_SECONDS", 0.1)
     with socket.create_server(("127.0.0.1", 0)) as silent:
         port = silent.getsockname()[1]
         slow = program(tmp_path / "slow", "exec sleep 60")
@@ -356,15 +356,15 @@ def test_a_slow_receiver_is_given_up_and_its_token_is_not_shown(
 
 
 def test_a_suspicion_is_told_once_and_the_next_one_again(tmp_path: Path) -> None:
-    def suspicions(*backups: str) -> Trouble:
+    def suspicions(*backups: str) -> ProblemSet:
         findings = (suspicion_finding("near", "many keys are gone", backup, "remove the hold") for backup in backups)
-        return Trouble.of(Problem.of_finding(finding, "near") for finding in findings)
+        return ProblemSet.of(Problem.of_finding(finding, "near") for finding in findings)
 
     alerts: list[object] = []
     with web_hook(alerts) as hook:
         alarm = Alarm(read_receiver(hook), tmp_path / "alert-breaks", "prod", LocalDisk(), BREAKS)
         days = (suspicions("near@a-1"), suspicions("near@a-1"), None, suspicions("near@a-1", "near@a-9"))
         begin = datetime(2030, 1, 1, tzinfo=UTC)
-        told = [alarm.tell(trouble, begin + timedelta(days=2 * day), {}) for day, trouble in enumerate(days)]
+        told = [alarm.send(trouble, begin + timedelta(days=2 * day), {}) for day, trouble in enumerate(days)]
     assert told == [True, False, False, True]
     assert "data loss" not in str(alerts).lower()

@@ -6,7 +6,7 @@ import pytest
 
 from backstay import errors
 from backstay.backups.agent.deferred_alerts import CONSEQUENCES, UNAVAILABILITY, during_silence
-from backstay.backups.agent.problems import Problem, Trouble
+from backstay.backups.agent.problems import Problem, ProblemSet
 from backstay.findings.catalogue import catalogue
 from backstay.repository.notes.silence import Silence, newest_silence
 
@@ -16,8 +16,8 @@ DOWN = "member-unreachable"
 FULL = "disk-full"
 
 
-def trouble(*codes: str) -> Trouble:
-    return Trouble.of(Problem(code=code, evidence="") for code in codes)
+def trouble(*codes: str) -> ProblemSet:
+    return ProblemSet.of(Problem(code=code, evidence="") for code in codes)
 
 
 def test_the_deferred_codes_exist() -> None:

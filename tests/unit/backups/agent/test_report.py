@@ -8,7 +8,7 @@ from backstay.backups.agent.report import Report, make_report
 from backstay.backups.agent.report_summary import incidents_text, objectives
 from backstay.backups.agent.status import judge
 from backstay.jobs.status.repository import unconfigured_copy
-from backstay.repository.record.entries import Entry, Kind, Promise, RecordedTrouble, RepositoryRpo
+from backstay.repository.record.entries import Entry, Kind, Promise, RecordedProblem, RepositoryRpo
 from backstay.repository.record.segments import Record
 from tests.support.backups.copy_states import sample_state
 
@@ -101,7 +101,7 @@ def test_an_event_in_two_repositories_is_listed_once() -> None:
         entry(Kind.BREAK, 3, "keys were lost"),
         replace(entry(Kind.RECOVERY, 4), milliseconds=60_000),
         replace(entry(Kind.RECOVERY, 4.001), subject="member"),
-        replace(entry(Kind.VERDICT, 5), troubles=(RecordedTrouble(code="deletion-overdue", repository="far"),)),
+        replace(entry(Kind.VERDICT, 5), troubles=(RecordedProblem(code="deletion-overdue", repository="far"),)),
         entry(Kind.VERDICT, 7),
     ]
     report = report_of([*nights(ALL), *incidents])

@@ -58,7 +58,7 @@ def test_a_copy_is_identical_and_is_updated_incrementally(repo: SampleRepository
     repo.back_up(cluster)
     assert copied(repo, target) == len(contents(target)) - before > 0
     opened = open_repository(target, (repo.recovery,))
-    points = read_catalogue(opened).require_sound().points
+    points = read_catalogue(opened).require_intact().points
     for point in points:
         assert [each.element for each in PointReader(opened, point).everything()]
     assert [tag.text for tag in read_tags(opened)] == ["first"]
@@ -95,7 +95,7 @@ def test_a_copy_that_is_interrupted_anywhere_lists_whole_points_and_goes_on(
         assert isinstance(raised.value, errors.StorageUnreachable)
         if "backstay.json" in contents(target):
             opened = open_repository(target, (repo.operator,))
-            for point in read_catalogue(opened).require_sound().points:
+            for point in read_catalogue(opened).require_intact().points:
                 assert sum(1 for _ in PointReader(opened, point).everything())
         copied(repo, target)
         assert contents(target) == wanted

@@ -4,7 +4,7 @@ from datetime import timedelta
 
 import pytest
 
-from backstay.backups.deploy.deployment import calendar_text, cron_text, minutes_between_looks
+from backstay.backups.deploy.deployment import calendar_text, cron_text, minutes_between_runs
 from backstay.policy.schedule import LATENESS, usual_interval
 from backstay.policy.tiers import BUILT_IN, Tier
 
@@ -12,7 +12,7 @@ from backstay.policy.tiers import BUILT_IN, Tier
 @pytest.mark.parametrize("tier", BUILT_IN.values(), ids=list(BUILT_IN))
 def test_every_tier_is_looked_at_in_time(tier: Tier) -> None:
     interval = usual_interval(tier.every.length, tier.rpo.length)
-    step = timedelta(minutes=minutes_between_looks(interval, tier.rpo.length))
+    step = timedelta(minutes=minutes_between_runs(interval, tier.rpo.length))
     look = step
     while look < interval:
         look += step
@@ -22,7 +22,7 @@ def test_every_tier_is_looked_at_in_time(tier: Tier) -> None:
 def test_only_generous_tiers_are_looked_at_seldom() -> None:
     def minutes(name: str) -> int:
         tier = BUILT_IN[name]
-        return minutes_between_looks(usual_interval(tier.every.length, tier.rpo.length), tier.rpo.length)
+        return minutes_between_runs(usual_interval(tier.every.length, tier.rpo.length), tier.rpo.length)
 
     assert [minutes(name) for name in ("critical", "production", "staging", "development")] == [1, 1, 5, 5]
 

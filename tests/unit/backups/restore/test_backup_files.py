@@ -13,7 +13,7 @@ SNAPSHOTS = "var/lib/rancher/k3s/server/db/snapshots"
 
 
 def found_on(root: Path) -> dict[str, tuple[str, int | None]]:
-    found = backup_files.look(LocalHost(root), (), None)
+    found = backup_files.find_backup_files(LocalHost(root), (), None)
     return {str(each.path.relative_to(root)): (each.problem, each.revision) for place in found for each in place.files}
 
 

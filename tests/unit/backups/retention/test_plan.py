@@ -93,7 +93,7 @@ def test_every_kept_backup_is_restored_after_any_subset_of_freed_objects_is_dele
         store.delete(run.name)
         if count in cuts:
             repository = open_repository(store, (days.operator,))
-            catalogue = read_catalogue(repository).require_sound()
+            catalogue = read_catalogue(repository).require_intact()
             points = [
                 without_history(each) if each.id in fading else each for each in catalogue.points if each.id in kept
             ]

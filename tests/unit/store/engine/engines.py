@@ -6,7 +6,7 @@ from datetime import UTC, datetime, timedelta
 
 from backstay.formats.requests import Message
 from backstay.store.apply.permissions import Login
-from backstay.store.engine import Engine, EngineOptions, Outcome
+from backstay.store.engine import Engine, EngineOptions, RequestResult
 from backstay.store.engine.engine import NOBODY
 from backstay.store.request_errors import Refusal, Refused
 from backstay.store.tokens import TokenProvider
@@ -61,6 +61,6 @@ def refused(store: Engine, body: Message, identity: Login = NOBODY) -> Refusal:
     return refusal(lambda: store.execute(body, identity))
 
 
-def run(store: Engine, *bodies: Message) -> list[Outcome]:
+def run(store: Engine, *bodies: Message) -> list[RequestResult]:
     """Execute several requests."""
     return [store.execute(body) for body in bodies]

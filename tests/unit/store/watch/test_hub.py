@@ -173,7 +173,7 @@ def test_history_is_the_same_by_revision_and_by_key(monkeypatch: pytest.MonkeyPa
         run(store, Put(b"%d" % chance.randrange(40), b"v"))
 
     def seen(most: int, spec: WatchSpec) -> list[WatchEvent]:
-        monkeypatch.setattr(hub, "MOST_LOOKED_AT", most)
+        monkeypatch.setattr(hub, "MAX_SCANNED", most)
         stream = store.hub.open_stream()
         store.watch(stream, spec)
         events: list[WatchEvent] = []

@@ -7,7 +7,7 @@ import click
 
 from backstay import errors
 from backstay.backups.create.init import Founded, InitOptions, is_of_kit
-from backstay.cli.commands.config.init import named_locations, tell_shared_disk
+from backstay.cli.commands.config.init import named_locations, warn_shared_disk
 from backstay.cli.commands.init import set_up_kit_option, single_writer_option
 from backstay.cli.context import Call, own_command
 from backstay.cli.options.shared import chosen_file, config_option
@@ -124,7 +124,7 @@ def command(
         credentials.save(call.reporting)  # first, because the timer uses the new repository at once
         with locked_directory(file.parent):  # an editor or `copy --switch` may have changed the file in the meantime
             rewrite(LocalDisk(), file, _extended_text(file, chosen.name, name, location, model.identity).encode())
-        tell_shared_disk({name: location}, host_root(call.environment), call.reporting)
+        warn_shared_disk({name: location}, host_root(call.environment), call.reporting)
         rows.append(("Move off host", f"{kit} is your emergency recovery kit: print it and store it securely"))
         ending = "\n  ".join(["Next:", *next_commands(given_file, chosen.name, credentials.unsaved)])
     result = {

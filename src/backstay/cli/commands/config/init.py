@@ -337,7 +337,7 @@ def _create(call: Call, setup: _Setup, recipients: Sequence[tuple[str, str]], *,
     undeletable = make_repositories(
         repositories, setup.keys, setup.access, call.reporting, recipients=recipients, single_writer=single_writer
     )
-    tell_shared_disk(repositories, host_root(call.environment), call.reporting)
+    warn_shared_disk(repositories, host_root(call.environment), call.reporting)
     setup.alerts.save(setup.access.state_directory, call.reporting)
     write_durable(LocalDisk(), setup.file, setup.text.encode(), mode=0o644)  # other users may read it: it has no secret
     setup.credentials.save(call.reporting)
@@ -476,7 +476,7 @@ def _absolute(path: str) -> str:
     return os.path.abspath(path) if path else ""
 
 
-def tell_shared_disk(repositories: Mapping[str, str], root: Path, reporting: Reporting) -> None:
+def warn_shared_disk(repositories: Mapping[str, str], root: Path, reporting: Reporting) -> None:
     """Name the directories that are on the disk of the system. Often another disk should be mounted there."""
     directories = [
         Path(parsed.path) for parsed in map(parse_location, repositories.values()) if parsed.scheme == "file"

@@ -12,7 +12,7 @@ from backstay.cli.commands.ctl.decorator import (
     ctl_command,
     etcd_message,
     flag,
-    say,
+    print_line,
     text,
 )
 from backstay.cli.options.shared import EtcdFormat
@@ -53,7 +53,7 @@ def enable(*, ctl: Ctl, words: tuple[str, ...]) -> None:
             client.exchange(methods.ROLE_ADD, rpc.AuthRoleAddRequest(name=ROOT))
             client.exchange(methods.USER_GRANT_ROLE, rpc.AuthUserGrantRoleRequest(user=ROOT, role=ROOT))
             client.exchange(methods.AUTH_ENABLE, rpc.AuthEnableRequest())
-    say("Authentication Enabled")
+    print_line("Authentication Enabled")
 
 
 @ctl_command(changes=True, examples="backstay ctl --user root auth disable")
@@ -67,7 +67,7 @@ def disable(*, ctl: Ctl, words: tuple[str, ...]) -> None:
             client, methods.AUTH_DISABLE, rpc.AuthDisableRequest(), "disable authentication", forms=tuple(EtcdFormat)
         )
     if response is not None:
-        say("Authentication Disabled")
+        print_line("Authentication Disabled")
 
 
 @ctl_command(examples="backstay ctl auth status")
@@ -150,7 +150,7 @@ def get_user(*, ctl: Ctl, words: tuple[str, ...], detail: bool) -> None:
         if not detail:
             ctl.show(user_answer(name, response))
             return
-        say(f"User: {name}")
+        print_line(f"User: {name}")
         for role in response.roles:
             click.echo()
             ctl.show(

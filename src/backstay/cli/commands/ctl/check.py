@@ -15,7 +15,7 @@ from backstay.cli.commands.ctl.decorator import (
     ctl_command,
     error_message,
     flag,
-    say,
+    print_line,
     text,
 )
 from backstay.cli.error_handler import EtcdctlFailure
@@ -96,11 +96,11 @@ def performance(
             f"Stddev too high: {found.deviation:f}s",
         ),
     )
-    _say_failures(found)
+    _report_failures(found)
     for is_good, good, bad in verdicts:
-        say(good if is_good else bad)
+        print_line(good if is_good else bad)
     passes = is_clean and not found.failures and all(is_good for is_good, _, _ in verdicts)
-    say("PASS" if passes else "FAIL")
+    print_line("PASS" if passes else "FAIL")
     if not passes and found.own_share > _BUSY:
         ctl.reporting.warn("the test was limited by this client's CPU, so etcd may be faster than the result shows")
     return 0 if passes else 1
@@ -137,7 +137,7 @@ def data_scale(
     with ctl.client() as client:
         _refuse_keys(client, prefix)
         before = _memory(client, "before")
-        say(
+        print_line(
             f"Start data scale check for work load [{size.puts} key-value pairs, 1024 bytes per key-value,"
             f" {size.clients} concurrent clients]."
         )
@@ -146,10 +146,10 @@ def data_scale(
         is_clean = _clean_up(
             ctl, client, prefix, auto_compact=auto_compact, auto_defrag=auto_defrag, allow_unsaved=allow_unsaved
         )
-    _say_failures(found)
+    _report_failures(found)
     if found.failures:
         return 1
-    say(f"PASS: Approximate system memory used : {(after - before) / (1 << 20):.2f} MB.")
+    print_line(f"PASS: Approximate system memory used : {(after - before) / (1 << 20):.2f} MB.")
     return 0 if is_clean else 1
 
 
@@ -191,29 +191,29 @@ def _clean_up(
     try:
         deleted = client.exchange(methods.DELETE_RANGE, request)
     except BackstayError as problem:
-        say(f"FAIL: Cleanup failed during key deletion: ERROR({error_message(problem)})")
+        print_line(f"FAIL: Cleanup failed during key deletion: ERROR({error_message(problem)})")
         return False
     if auto_compact:
         revision = deleted.header.revision
         try:
             ctl.save_history(client, revision, allow_unsaved=allow_unsaved)
         except CompactionRefused as problem:  # the results of the test are still printed
-            say(f"FAIL: {problem}; {problem.next_step}")
+            print_line(f"FAIL: {problem}; {problem.next_step}")
             return False
-        say(f"Compacting with revision {revision}")
+        print_line(f"Compacting with revision {revision}")
         client.exchange(methods.COMPACT, rpc.CompactionRequest(revision=revision, physical=True))
-        say(f"Compacted with revision {revision}")
+        print_line(f"Compacted with revision {revision}")
     if auto_defrag:
         with ctl.endpoint_clients(of_cluster=False) as members:
             for endpoint, member in members:
-                say(f'Defragmenting "{endpoint}"')
+                print_line(f'Defragmenting "{endpoint}"')
                 ctl.defragment(member)
-                say(f'Defragmented "{endpoint}"')
+                print_line(f'Defragmented "{endpoint}"')
     return True
 
 
-def _say_failures(found: PutTimes) -> None:
+def _report_failures(found: PutTimes) -> None:
     if found.failures:
-        say("FAIL: too many errors")
+        print_line("FAIL: too many errors")
     for message, times in found.failures.most_common():
-        say(f"FAIL: ERROR({message}) -> {times}")
+        print_line(f"FAIL: ERROR({message}) -> {times}")

@@ -159,7 +159,7 @@ class Ctl:
         """Print the plan of --dry-run."""
         data = Printable(lambda: f"Would {sentence}.", json=lambda: {"dry_run": True, "would": sentence})
         machine = (EtcdFormat.JSON, EtcdFormat.YAML)
-        say(data.text(self.form if self.form in machine else EtcdFormat.SIMPLE) or "")
+        print_line(data.text(self.form if self.form in machine else EtcdFormat.SIMPLE) or "")
 
     def require(self, *forms: EtcdFormat) -> None:
         """Refuse a format that the answer does not support, before sending anything."""
@@ -174,7 +174,7 @@ class Ctl:
         text = answer.text(self.form)
         if text is None:
             raise _unsupported(self.form)
-        say(text)
+        print_line(text)
 
     def _options(self) -> ConnectionOptions:
         root = host_root(invocation.current().environment)
@@ -192,7 +192,7 @@ class Ctl:
         return [url for member in response.members for url in member.clientURLs]
 
 
-def say(text: str, *, err: bool = False) -> None:
+def print_line(text: str, *, err: bool = False) -> None:
     """Print lines; an empty text prints nothing. Errors are escaped; in other output, surrogates become their original bytes."""
     if text:
         click.echo(golang.bytes_of(escape(text) if err else text), err=err)

@@ -19,7 +19,7 @@ from backstay.cli.commands.ctl.decorator import (
     ctl_command,
     flag,
     number,
-    say,
+    print_line,
     text,
 )
 from backstay.cli.etcdctl_lines import hint_for_missing_key
@@ -173,7 +173,7 @@ def compaction(*, ctl: Ctl, words: tuple[str, ...], physical: bool, allow_unsave
             client, methods.COMPACT, request, f"compact the history before revision {revision}", forms=tuple(EtcdFormat)
         )
     if response is not None:
-        say(f"compacted revision {revision}")
+        print_line(f"compacted revision {revision}")
 
 
 def get_request(
@@ -302,7 +302,7 @@ def _range(words: tuple[str, ...], *, prefix: bool, from_key: bool) -> tuple[byt
 
 
 def _warn_of_range(key: str, range_end: str) -> None:
-    say(
+    print_line(
         f"Warning: Keys between {golang.quoted(key)} and {golang.quoted(range_end)} will be deleted. Please interrupt the command "
         "within next 2 seconds to cancel. You can provide `--range` flag to avoid the delay.",
         err=True,

@@ -17,7 +17,7 @@ from backstay.cli.commands.ctl.decorator import (
     etcd_message,
     flag,
     number,
-    say,
+    print_line,
 )
 from backstay.cli.commands.ctl.kv import hex_argument
 from backstay.cli.commands.ctl.signals import interruptible, terminable, uninterrupted
@@ -126,7 +126,7 @@ def keep_alive(*, ctl: Ctl, words: tuple[str, ...], once: bool) -> None:
     if once:
         raise EtcdctlFailure(NOT_FOUND, BAD_CONNECTION)
     if ctl.form is EtcdFormat.SIMPLE:
-        say(f"lease {lease & 0xFFFFFFFFFFFFFFFF:016x} expired or revoked.")
+        print_line(f"lease {lease & 0xFFFFFFFFFFFFFFFF:016x} expired or revoked.")
 
 
 def _renew_later(client: Client, last: rpc.LeaseKeepAliveResponse) -> rpc.LeaseKeepAliveResponse:
@@ -183,7 +183,7 @@ def lock(*, ctl: Ctl, words: tuple[str, ...], ttl: int) -> int:
             _hold(ctl, candidate, "session expired")
             return 0
         candidate.session.on_lost(
-            lambda: say(f"warning: the lock {name} was lost, but the program is still running", err=True)
+            lambda: print_line(f"warning: the lock {name} was lost, but the program is still running", err=True)
         )
         variables = {"ETCD_LOCK_KEY": golang.text_of(candidate.key), "ETCD_LOCK_REV": str(header.revision)}
         with uninterrupted():

@@ -14,7 +14,7 @@ from backstay.cli.commands.ctl.decorator import (
     error_message,
     flag,
     number,
-    say,
+    print_line,
 )
 from backstay.cli.error_handler import EtcdctlFailure
 from backstay.cli.options.shared import EtcdFormat
@@ -54,7 +54,7 @@ def health(*, ctl: Ctl, words: tuple[str, ...], cluster: bool) -> None:
     unhealthy = unhealthy_lines(healths)
     if unhealthy:
         if ctl.form is EtcdFormat.SIMPLE:
-            say("\n".join(unhealthy), err=True)
+            print_line("\n".join(unhealthy), err=True)
         raise EtcdctlFailure("unhealthy cluster", 1)
 
 
@@ -126,9 +126,13 @@ def defrag(*, ctl: Ctl, words: tuple[str, ...], cluster: bool) -> int:
             except errors.BackstayError as problem:
                 failures += 1
                 took = golang.duration(time.monotonic() - begun)
-                say(f"Failed to defragment etcd member[{text}]. took {took}. ({error_message(problem)})", err=True)
+                print_line(
+                    f"Failed to defragment etcd member[{text}]. took {took}. ({error_message(problem)})", err=True
+                )
             else:
-                say(f"Finished defragmenting etcd member[{text}]. took {golang.duration(time.monotonic() - begun)}")
+                print_line(
+                    f"Finished defragmenting etcd member[{text}]. took {golang.duration(time.monotonic() - begun)}"
+                )
     return 1 if failures else 0
 
 
@@ -145,7 +149,7 @@ def _of_each[Response](
                 answers.append((text, ask(client)))
             except errors.BackstayError as problem:
                 failed = problem
-                say(f"Failed to get the {what} of endpoint {text} ({error_message(problem)})", err=True)
+                print_line(f"Failed to get the {what} of endpoint {text} ({error_message(problem)})", err=True)
     return answers, failed
 
 
@@ -231,7 +235,9 @@ def cancel_downgrade(*, ctl: Ctl, words: tuple[str, ...]) -> None:
 @arguments("")
 def version(*, ctl: Ctl, words: tuple[str, ...]) -> None:
     """Print the equivalent etcdctl version, the API version and the backstay version."""
-    say(f"etcdctl version: {SPOKEN_RELEASE}\nAPI version: {API_VERSION}\nbackstay version: {backstay.__version__}")
+    print_line(
+        f"etcdctl version: {SPOKEN_RELEASE}\nAPI version: {API_VERSION}\nbackstay version: {backstay.__version__}"
+    )
 
 
 def _version(words: tuple[str, ...]) -> str:

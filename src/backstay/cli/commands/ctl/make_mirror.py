@@ -12,7 +12,7 @@ from backstay.cli.commands.ctl.decorator import (
     flag,
     log_in,
     number,
-    say,
+    print_line,
     text,
 )
 from backstay.cli.commands.ctl.signals import interruptible
@@ -91,7 +91,7 @@ def _run(mirror: Mirror, since: Revision) -> None:
 
     def report() -> None:
         while not is_over.wait(REPORT_SECONDS):
-            say(str(written))
+            print_line(str(written))
 
     reporter = threading.Thread(target=report, name="backstay-mirror", daemon=True)
     reporter.start()

@@ -16,7 +16,15 @@ from typing import Any
 import click
 
 from backstay.cli.commands.ctl import kv
-from backstay.cli.commands.ctl.decorator import INVALID_INPUT, Ctl, arguments, bad_arguments, ctl_command, flag, say
+from backstay.cli.commands.ctl.decorator import (
+    INVALID_INPUT,
+    Ctl,
+    arguments,
+    bad_arguments,
+    ctl_command,
+    flag,
+    print_line,
+)
 from backstay.cli.error_handler import EtcdctlFailure
 from backstay.cli.output.etcdctl import golang
 from backstay.cli.output.etcdctl.kv import transaction_answer
@@ -149,7 +157,7 @@ def command(*, ctl: Ctl, words: tuple[str, ...], interactive: bool) -> None:
 
     def block[Part](title: str, parse: Callable[[str], Part]) -> tuple[Part, ...]:
         if interactive:
-            say(title)
+            print_line(title)
         return tuple(parse(line) for line in _block())
 
     with ctl.client() as client:

@@ -26,7 +26,7 @@ from backstay.cli.commands.ctl.decorator import (
     error_message,
     flag,
     number,
-    say,
+    print_line,
 )
 from backstay.cli.commands.ctl.signals import interruptible
 from backstay.cli.commands.ctl.txn import arguments_of
@@ -112,11 +112,11 @@ class Screen:
                     self._print(message_of(batch), program)
         except errors.BackstayError as problem:
             with self.lock:
-                say(f"watch was canceled ({error_message(problem)})", err=True)
+                print_line(f"watch was canceled ({error_message(problem)})", err=True)
 
     def _print(self, response: rpc.WatchResponse, program: tuple[str, ...]) -> None:
         if not response.events:
-            say(f"progress notify: {response.header.revision}")
+            print_line(f"progress notify: {response.header.revision}")
         self.ctl.show(watch_answer(response, is_hex=self.ctl.is_hex))
         sys.stdout.flush()
         if not program:
@@ -132,7 +132,7 @@ class Screen:
     def _run(self, program: tuple[str, ...], variables: dict[str, str]) -> None:
         if (failure := run_program(program, variables)) is not None:
             shown = " ".join(golang.quoted(word) for word in program)
-            say(f"command [{shown}] error ({failure.why})", err=True)
+            print_line(f"command [{shown}] error ({failure.why})", err=True)
             raise ProgramFailed
 
 
@@ -228,9 +228,9 @@ def _interactive(ctl: Ctl, client: Client, variables: tuple[str, str]) -> NoRetu
             line = line.removesuffix("\n")
             match list(arguments_of(line)):
                 case []:
-                    say(f"Invalid command: {line} (watch and progress supported)", err=True)
+                    print_line(f"Invalid command: {line} (watch and progress supported)", err=True)
                 case ["watch"] if not variables[0]:
-                    say(f"Invalid command {line} (command type or key is not provided)", err=True)
+                    print_line(f"Invalid command {line} (command type or key is not provided)", err=True)
                 case ["watch", *words]:
                     watcher, program = _watch_of_line(client, words, variables)
                     watchers.append(watcher)
@@ -240,7 +240,7 @@ def _interactive(ctl: Ctl, client: Client, variables: tuple[str, str]) -> NoRetu
                     for watcher in watchers:
                         watcher.request_progress()
                 case _:
-                    say(f"Invalid command {line} (only support watch)", err=True)
+                    print_line(f"Invalid command {line} (only support watch)", err=True)
     finally:
         for watcher in watchers:
             watcher.cancel()

@@ -355,8 +355,8 @@ def cronjob(
         alerts_secret=f"{deployment.name}-alerts" if alerts.keys else "",
     )
     if options.schedule:
-        _tell_schedule(options.schedule, deployment, call.reporting)
-    _tell_changes_at_risk(options, deployment, call.reporting)
+        _report_schedule(options.schedule, deployment, call.reporting)
+    _report_changes_at_risk(options, deployment, call.reporting)
     _describe_alerts(receivers, alerts, options, call.reporting)
     objects = cronjob_objects(deployment, options)
     if call.output is Format.JSON:
@@ -405,7 +405,7 @@ def _schedule(text: str) -> str:
         ) from problem
 
 
-def _tell_changes_at_risk(options: PodOptions, deployment: Deployment, reporting: Reporting) -> None:
+def _report_changes_at_risk(options: PodOptions, deployment: Deployment, reporting: Reporting) -> None:
     """Say so if the pods cannot do what `keep_changes` asks for."""
     if deployment.unkept_changes:
         reporting.warn(deployment.unkept_changes)
@@ -426,7 +426,7 @@ def _tell_changes_at_risk(options: PodOptions, deployment: Deployment, reporting
         )
 
 
-def _tell_schedule(schedule: str, deployment: Deployment, reporting: Reporting) -> None:
+def _report_schedule(schedule: str, deployment: Deployment, reporting: Reporting) -> None:
     """Say what a schedule means: many read `*/35` as every 35 minutes, or expect a backup at every start."""
     if deployment.schedule and longest_pause(schedule) <= timedelta(minutes=deployment.minutes):
         return

@@ -96,8 +96,8 @@ def explanations() -> list[Explanation]:
 def message_in_words(message: Message) -> str:
     """The explanation of a message, with its page in the guide."""
     rows = (("proof", message.proof), ("fix", message.fix), ("page", f"docs/guide/failures/{message.page}.md"))
-    told = (paragraph(f"  {label + ':':<7}{text}", indent=" " * 9) for label, text in rows)
-    return "\n".join([paragraph(message.means), *told])
+    paragraphs = (paragraph(f"  {label + ':':<7}{text}", indent=" " * 9) for label, text in rows)
+    return "\n".join([paragraph(message.means), *paragraphs])
 
 
 def overview(known: list[Explanation]) -> str:

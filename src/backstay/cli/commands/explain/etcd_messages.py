@@ -13,13 +13,13 @@ from backstay.doctor.signatures import Signature
 from backstay.doctor.subjects import stalls
 from backstay.doctor.vitals.log_events import PHRASES, EventKind, heavy_key
 from backstay.findings.doctor_storage import CLOSED_TO_ETCD, HEAVY_REQUESTS, SLOW_DISK
-from backstay.text.phrases import normalized, says
+from backstay.text.phrases import contains_phrase, normalized
 
 
 class Message(NamedTuple):
     """A message. `says` has its words without quotes; `...` matches any text."""
 
-    says: tuple[str, ...]
+    contains_phrase: tuple[str, ...]
     means: str
     proof: str
     fix: str
@@ -251,25 +251,25 @@ def find_message(text: str) -> Message | None:
     pasted = normalized(text)
     if signatures.is_harmless(pasted):
         return None
-    if says(PHRASES[EventKind.SLOW_REQUEST], pasted) and heavy_key(text):
+    if contains_phrase(PHRASES[EventKind.SLOW_REQUEST], pasted) and heavy_key(text):
         kind = HEAVY_REQUESTS
         return Message((), kind.meaning, "sudo backstay doctor", kind.remedy, stalls.heavy_requests.cause)
     rows = sorted(signatures.ALL, key=lambda row: not row.is_general)
     # `permission denied` is more often about the person than about etcd.
     sure = (row for row in rows if row.proves is not CLOSED_TO_ETCD)
     known = [
-        *(_message(row) for row in sure if not row.beside or says(row.beside, pasted)),
+        *(_message(row) for row in sure if not row.beside or contains_phrase(row.beside, pasted)),
         *MESSAGES,
         *map(_message, rows),
     ]
-    whole = (message for message in known if says(message.says, pasted))
-    cut = (message for message in known if any(_is_cut(words.lower(), pasted) for words in message.says))
+    whole = (message for message in known if contains_phrase(message.phrases, pasted))
+    cut = (message for message in known if any(_is_cut(words.lower(), pasted) for words in message.phrases))
     return next(whole, None) or next(cut, None)
 
 
 def _message(row: Signature) -> Message:
     cause = next(rule.cause for rule in RULES if row.proves in rule.proven_by and not rule.needs)
-    return Message(row.says, row.proves.meaning, "sudo backstay doctor", row.remedy or row.proves.remedy, cause)
+    return Message(row.phrases, row.proves.meaning, "sudo backstay doctor", row.remedy or row.proves.remedy, cause)
 
 
 def _is_cut(words: str, message: str) -> bool:
@@ -277,10 +277,10 @@ def _is_cut(words: str, message: str) -> bool:
     first, last = words.split(" ... ")[0], words.split(" ... ")[-1]
     begins = (first[:length] for length in range(_LEAST_CELLS, len(first)))
     ends = (last[-length:] for length in range(_LEAST_CELLS, len(last)))
-    return any(_is_telling(prefix) and message.endswith(prefix) for prefix in begins) or any(
-        _is_telling(suffix) and message.startswith(suffix) for suffix in ends
+    return any(_is_distinctive(prefix) and message.endswith(prefix) for prefix in begins) or any(
+        _is_distinctive(suffix) and message.startswith(suffix) for suffix in ends
     )
 
 
-def _is_telling(part: str) -> bool:
+def _is_distinctive(part: str) -> bool:
     return " " in part.strip() or len(part) >= _LONG_CELLS

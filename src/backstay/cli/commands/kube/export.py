@@ -162,12 +162,12 @@ def command(
         is_absent = not (advice.count or export.left) and warn_if_absent(
             [objects], wanted.resources, namespace, call.reporting
         )
-    _say_left_out(export, call.reporting, names_all=bool(wanted.resources))
+    _report_omitted(export, call.reporting, names_all=bool(wanted.resources))
     _warn_of_lacks(export, call.reporting, has_target=missing_in is not None)
     return ExitStatus.WARNINGS if is_absent or (wanted.keys and not advice.count) else None
 
 
-def _say_left_out(export: Export, reporting: Reporting, *, names_all: bool) -> None:
+def _report_omitted(export: Export, reporting: Reporting, *, names_all: bool) -> None:
     """Without `names_all`, the objects that Kubernetes creates again are only counted."""
     for why, number in export.left.most_common():
         names = export.names[why] if names_all or not why.comes_back or why in (Left.OVER, Left.DATA) else []

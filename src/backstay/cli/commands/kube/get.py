@@ -23,7 +23,7 @@ from backstay.cli.options.option_groups import CommandBody, Family, attach
 from backstay.cli.output.reporter import Reporting
 from backstay.cli.output.terminal import Printed
 from backstay.errors.suggest import advice
-from backstay.kube.resource_arguments import ObjectRequest, Question, ask, say_none_found
+from backstay.kube.resource_arguments import ObjectRequest, Question, ask, report_none_found
 from backstay.resolve.kube_settings import KubeSettings
 lazy from backstay.kube.objects import Objects
 lazy from backstay.kube.printers.field_selectors import read_field_selector
@@ -136,7 +136,7 @@ def command(
             printed.write(part)
         if not reading.missing and not reading.count and (output.form.is_table or output.form.name == "name"):
             resources = [resource for resource, _ in groups if resource is not None]
-            say_none_found(question, resources, objects, call.reporting, is_chosen=choice.has_selector)
+            report_none_found(question, resources, objects, call.reporting, is_chosen=choice.has_selector)
             if period := period_of_opened(objects, call.now()):
                 call.reporting.note(period)
     if reading.as_stored:

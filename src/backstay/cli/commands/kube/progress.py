@@ -8,7 +8,7 @@ import itertools
 import threading
 from collections.abc import Iterable, Iterator
 
-from backstay.cli.output.reporter import PATIENCE_SECONDS, Reporting
+from backstay.cli.output.reporter import WAIT_SECONDS, Reporting
 lazy from backstay.kube.values import KubernetesObject
 lazy from backstay.telemetry.progress import Progress
 
@@ -61,7 +61,7 @@ class _Waiting:
         self._progress: Progress | None = None
         self._checks_left = 2
         """The number of checks before progress is shown; 0 while nobody waits."""
-        self._thread = threading.Thread(target=self._look, daemon=True)
+        self._thread = threading.Thread(target=self._check, daemon=True)
         self._thread.start()
 
     def pause(self) -> None:
@@ -77,8 +77,8 @@ class _Waiting:
         self._thread.join()
         self._clear()
 
-    def _look(self) -> None:
-        while not self._ended.wait(PATIENCE_SECONDS / 2):
+    def _check(self) -> None:
+        while not self._ended.wait(WAIT_SECONDS / 2):
             with self._lock:
                 if self._checks_left > 1:
                     self._checks_left -= 1

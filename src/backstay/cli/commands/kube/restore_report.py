@@ -24,9 +24,9 @@ from backstay.kube.restore.steps import (
     Action,
     Addition,
     Cause,
+    ObjectResult,
     Obstacle,
     ObstacleKind,
-    Outcome,
     Plan,
     Step,
 )
@@ -283,12 +283,12 @@ def result_text(plan: Plan) -> str:
     whole = sum(step.is_as_in_source for step in plan.steps)
     done = [written for written in plan.writing if written.is_done]
     clauses = [_restored_text(done, whole)]
-    if not plan.writing and outcomes.keys() <= {Outcome.PRESENT} and not any(step.fate for step in plan.steps):
+    if not plan.writing and outcomes.keys() <= {ObjectResult.PRESENT} and not any(step.fate for step in plan.steps):
         clauses = ["Nothing to restore"]
-    if outcomes[Outcome.BY_CONTROLLER]:
-        clauses.append(f"controllers created {outcomes[Outcome.BY_CONTROLLER]} more")
-    if outcomes[Outcome.NOT_NEEDED]:
-        clauses.append(f"{outcomes[Outcome.NOT_NEEDED]} skipped")
+    if outcomes[ObjectResult.BY_CONTROLLER]:
+        clauses.append(f"controllers created {outcomes[ObjectResult.BY_CONTROLLER]} more")
+    if outcomes[ObjectResult.NOT_NEEDED]:
+        clauses.append(f"{outcomes[ObjectResult.NOT_NEEDED]} skipped")
     lines = [f"{'; '.join(clauses)}."]
     lines += _volumes(step for step in plan.steps if not step.has_old_data and not step.problem)
     adapted = [step for step in plan.steps if step.adaptation and (step.is_done or step.action is Action.KEEP)]
@@ -419,10 +419,12 @@ def _differing(steps: Sequence[Step]) -> Iterator[str]:
 def _step_lines(step: Step) -> Iterator[str]:
     """An object, and the first fields that differ."""
     fields = shown_fields(step, step.fields)
-    said = [f"{printable(field.path)}: {value_text(field.before)} -> {value_text(field.after)}" for field in fields[:3]]
-    if len(fields) > len(said):
-        said.append(f"and {len(fields) - len(said)} more")
-    yield f"  {_title(step)}  " + "; ".join(said or [printable(step.problem or step.why)])
+    changes = [
+        f"{printable(field.path)}: {value_text(field.before)} -> {value_text(field.after)}" for field in fields[:3]
+    ]
+    if len(fields) > len(changes):
+        changes.append(f"and {len(fields) - len(changes)} more")
+    yield f"  {_title(step)}  " + "; ".join(changes or [printable(step.problem or step.why)])
 
 
 def _overwrite_lines(step: Step) -> Iterator[str]:

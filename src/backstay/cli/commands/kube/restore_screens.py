@@ -122,8 +122,8 @@ class Screens:
         for remark in remarks:
             if is_program and not plan.is_chosen:
                 raise remark
-            say = reporting.note if plan.is_chosen else reporting.warn
-            say(printable(f"{remark.what}: {remark.why}; {remark.next_step}"))
+            emit = reporting.note if plan.is_chosen else reporting.warn
+            emit(printable(f"{remark.what}: {remark.why}; {remark.next_step}"))
         if plan.is_chosen:
             found = self._job.choice.found
             time = None if found is None else found.known_time

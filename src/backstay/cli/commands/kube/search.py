@@ -129,7 +129,7 @@ def command(
         with kube.open(source, call.reporting) as objects:
             hits = _first_hits(call, find(watched(versions(objects), call.reporting, "search")), limit)
             if not hits:
-                _say_no_match(call, objects, types, namespace, hides_secrets=hides_secrets)
+                _report_no_match(call, objects, types, namespace, hides_secrets=hides_secrets)
     with HiddenSecrets(call.reporting, show_secrets=show_secrets) as secrets:
         for hit in hits:
             secrets.count(hit.object)
@@ -154,7 +154,7 @@ def _first_hits(call: Call, found: Iterator[Hit], limit: int) -> list[Hit]:
     return hits
 
 
-def _say_no_match(call: Call, objects: Objects, types: str, namespace: str | None, *, hides_secrets: bool) -> None:
+def _report_no_match(call: Call, objects: Objects, types: str, namespace: str | None, *, hides_secrets: bool) -> None:
     resources = [objects.find(type_name) for type_name in types.split(",") if type_name]
     if not _is_there(objects, resources, namespace):
         warn_if_absent([objects], resources, namespace, call.reporting)

@@ -89,8 +89,10 @@ def trace(
             steps = stored_steps(objects, story, wanted)
         with closing(steps):
             # Show no progress for a running etcd, because its next change may come much later.
-            told_now = steps if isinstance(objects.source, LiveSource) else awaited(steps, call.reporting, "reading")
-            for step in told_now:
+            current_steps = (
+                steps if isinstance(objects.source, LiveSource) else awaited(steps, call.reporting, "reading")
+            )
+            for step in current_steps:
                 if call.output is Format.TABLE:
                     click.echo(_line(step), color=wants_colours())
                 elif call.output is Format.JSON:

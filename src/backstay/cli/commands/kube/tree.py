@@ -4,7 +4,7 @@ from typing import Any
 
 import click
 
-from backstay.cli.commands.keys import say_no_keys
+from backstay.cli.commands.keys import report_no_keys
 from backstay.cli.commands.kube.options import kube_options
 from backstay.cli.context import Call, own_command
 from backstay.cli.options.backup_arguments import source_argument
@@ -48,7 +48,7 @@ def tree(call: Call, *, source: str, selection: str, depth: int, names: bool, ku
             entries = objects.source.keys(Selection.parse(selection), objects.settings.at)
             root = key_counts.tree(entries, _ALL_LEVELS if names else depth)
         if not root.keys:
-            say_no_keys(objects.source, selection, objects.settings.at, call.reporting)
+            report_no_keys(objects.source, selection, objects.settings.at, call.reporting)
     branches = list(root.children.values())
     call.show(
         [_tree_row_plain(branch, "") for branch in branches],

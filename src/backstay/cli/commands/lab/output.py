@@ -85,8 +85,8 @@ def story(words: Words, *, is_blind: bool = False) -> str:
         # Join the lines of each paragraph first. Otherwise, the end of each long line would get a line of its own.
         blocks = (" ".join(part.split()) for part in words.story.strip().split("\n\n"))
         lines = "\n\n".join("\n".join(wrapped(block, limit - len(_INDENT))) for block in blocks).splitlines()
-    told = [f"{_INDENT}{line}" if line else "" for line in lines]
-    return "\n".join(told if is_blind else [f"{words.name}: {words.title}", "", *told])
+    indented = [f"{_INDENT}{line}" if line else "" for line in lines]
+    return "\n".join(indented if is_blind else [f"{words.name}: {words.title}", "", *indented])
 
 
 def _room() -> int:

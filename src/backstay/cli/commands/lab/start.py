@@ -95,12 +95,12 @@ def resume(call: Call, *, name: str | None, length: str, no_shell: bool) -> None
     console = _console_socket(call)
     current, _ = practice.resume(options, name or "")
     change = output.last_change(current.place.host)
-    told = f"Elapsed time: {output.clock(current.attempt.seconds(now()))}. {change}".rstrip()
+    reported = f"Elapsed time: {output.clock(current.attempt.seconds(now()))}. {change}".rstrip()
 
     def text() -> str:
         """The story and the clock. Called when the text is printed, because the width of the terminal is known only then."""
         story = output.story(current.lab.words, is_blind=current.attempt.is_blind)
-        return "\n".join([story, "", told, output.orientation(current.lab.words, current.attempt)])
+        return "\n".join([story, "", reported, output.orientation(current.lab.words, current.attempt)])
 
     call.show(_data(current), text)
     if not (no_shell or is_inside or call.output is not Format.TABLE):

@@ -16,7 +16,7 @@ from backstay.cli.commands.recover.distributions import carries_out, needs_all_c
 from backstay.cli.commands.recover.prompts import Conversation, has_person, wants_details
 from backstay.cli.commands.recover.reports import source_text
 from backstay.cli.commands.recover.request import (
-    Look,
+    Inspection,
     NewData,
     RecoverRequest,
     Resume,
@@ -41,7 +41,7 @@ from backstay.host.manual import ManualHost
 from backstay.jobs.recovery.choice import SourceRequest
 from backstay.jobs.recovery.host import RecoveryHost
 from backstay.jobs.recovery.later_pki import only_pki_is_missing
-from backstay.recover import JoinOptions, RecoverOptions, RecoveryTools, look
+from backstay.recover import JoinOptions, RecoverOptions, RecoveryTools, inspect_member
 from backstay.recover.bootstrap.survivors import RUNNING
 from backstay.recover.distributions import Distribution, distribution_of
 from backstay.recover.host.eligibility import refuse_manual_member
@@ -253,7 +253,7 @@ def command(
 def _recover_this_host(call: Call, host: LocalHost, request: RecoverRequest) -> int | None:
     mode = request.mode
     data_dir = host.etcd.data_dir if isinstance(host, ManualHost) else request.data_dir
-    if not call.dry_run and not isinstance(mode, Look):
+    if not call.dry_run and not isinstance(mode, Inspection):
         refuse_other_administrator(host)
         invocation.current().log.keep(host.path(SYSTEM_STATE), "recover")
     progress = call.reporting.watch()
@@ -287,8 +287,8 @@ def _recover_this_host(call: Call, host: LocalHost, request: RecoverRequest) -> 
                 return conversation.carry_out(lambda: here.recovery.resume(request.answers))
             case Rollback(before):
                 return conversation.roll_back(before, request.answers)
-            case Look():
-                _look(call, here)
+            case Inspection():
+                _check(call, here)
             case StandBy() if distribution_of(found) is Distribution.K0S:
                 raise needs_all_controllers("--stand-by and --leave are not supported with k0s")
             case StandBy(leaving, founder):
@@ -316,8 +316,8 @@ def _replace_data(conversation: Conversation, mode: NewData, source: SourceReque
     return _prepare(conversation, distribution, here.options(mode.bootstrap), source)
 
 
-def _look(call: Call, here: RecoveryHost) -> None:
-    line = here.recovery.with_vote(look(here.facts(), stands_by=False, progress=here.tools.progress))
+def _check(call: Call, here: RecoveryHost) -> None:
+    line = here.recovery.with_vote(inspect_member(here.facts(), stands_by=False, progress=here.tools.progress))
     here.tools.progress.finish()
     call.show({"survivor": str(line)}, lambda: str(line))
     if line.state == RUNNING:

@@ -39,11 +39,11 @@ class Resume:
     """--resume."""
 
 
-class Look:
+class Inspection:
     """--look."""
 
 
-Mode = NewData | StandBy | Rollback | Resume | Look
+Mode = NewData | StandBy | Rollback | Resume | Inspection
 
 
 class RecoverRequest(NamedTuple):
@@ -71,7 +71,7 @@ def parse_request(
     roll_forward: bool,
     join: str | None,
     stand_by: bool,
-    looks: bool,
+    inspects: bool,
     leave_name: str | None,
     resume: bool,
     rollback: bool,
@@ -99,7 +99,7 @@ def parse_request(
         "--join": join,
         "--leave": leave_name,
         "--stand-by": stand_by,
-        "--look": looks,
+        "--look": inspects,
         "--resume": resume,
         "--rollback": rollback,
     }
@@ -126,8 +126,8 @@ def parse_request(
     _refuse_strays("--rollback", rollback, {"--before": before})
 
     survivors = tuple(map(parse_survivor, seen))
-    if looks:
-        mode: Mode = Look()
+    if inspects:
+        mode: Mode = Inspection()
     elif resume:
         mode = Resume()
     elif rollback:

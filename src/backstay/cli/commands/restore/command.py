@@ -47,7 +47,7 @@ from backstay.runtime import file_status
 from backstay.snapshot.opened import Unpacking
 from backstay.snapshot.restore.plan import encryption_notice
 from backstay.telemetry import Progress
-from backstay.telemetry.details import tell_detail
+from backstay.telemetry.details import log_detail
 from backstay.text.values import size_text
 lazy from backstay.cli.commands.restore.companions import CompanionsRestore
 lazy from backstay.cli.commands.restore.plan import RestorePreview
@@ -413,7 +413,7 @@ def _announce(target: Path, options: DataDirOptions | None, reporting: Reporting
     if options is None and target.suffix in ("", ".etcd"):
         reporting.note(f"{sentence} (add a trailing slash to restore to a data directory)")
     else:
-        tell_detail(sentence)
+        log_detail(sentence)
 
 
 def _kind(options: DataDirOptions | None) -> str:

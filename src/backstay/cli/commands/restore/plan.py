@@ -5,7 +5,7 @@ import tempfile
 from datetime import timedelta
 from pathlib import Path
 
-from backstay.backups.restore.forecast import NOT_IN_ETCD, Duration, RestoredContent, duration, look_ahead
+from backstay.backups.restore.forecast import NOT_IN_ETCD, Duration, RestoredContent, duration, forecast_content
 from backstay.cli.output.backups import state_plain, state_rows, state_summary, time_plain
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.tables import Align, bullets, columns, pairs
@@ -42,7 +42,7 @@ class RestorePreview:
             entropy=os.urandom,
         )
         with open_objects(source, Settings(decryption=decryption)) as objects:
-            self.seen: RestoredContent = look_ahead(objects)
+            self.seen: RestoredContent = forecast_content(objects)
         self._keys = sum(self.seen.resources.values()) + self.seen.other_keys
 
     def as_data(self, target: str) -> dict[str, Plain]:

@@ -27,7 +27,7 @@ def merge_runs(call: RepositoryCall, *, cluster: str) -> int:
     with call.progress() as progress, call.opened() as opened:
         if call.dry_run:
             largest = opened.store.features().create_limit_bytes
-            plan = plan_merge(read_catalogue(opened).require_sound().lineages, cluster, largest)
+            plan = plan_merge(read_catalogue(opened).require_intact().lineages, cluster, largest)
             done = MergeResult(
                 sum(len(rows) for rows in plan.rows.values()),
                 len(plan.runs),

@@ -18,7 +18,7 @@ from backstay.backups.retention.other_copies import held_by
 from backstay.backups.retention.plan import Plan, make_plan
 from backstay.cli.grammar import Option
 from backstay.cli.options.option_groups import CommandBody, Family, attach
-from backstay.cli.output.backups import say_other_clusters
+from backstay.cli.output.backups import report_other_clusters
 from backstay.cli.output.reporter import Reporting
 from backstay.policy.retention.guards import Guard
 from backstay.policy.retention.periods import Period
@@ -58,7 +58,7 @@ class RetentionOptions:
         policy = self._policy(DEFAULT if configured is None else configured.policy)
         cluster = self.cluster if configured is None else configured.cluster.name
         catalogue = read_catalogue(repository)
-        say_other_clusters(catalogue, cluster, reporting)
+        report_other_clusters(catalogue, cluster, reporting)
         plan = make_plan(
             repository,
             catalogue,

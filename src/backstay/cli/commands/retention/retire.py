@@ -38,7 +38,7 @@ def retire(call: RepositoryCall, *, cluster: str) -> None:
             next_step="first remove the cluster from backstay.toml, or remove this repository from the cluster's settings",
         )
     with call.opened() as opened:
-        names = sorted({point.cluster for point in read_catalogue(opened).require_sound().points})
+        names = sorted({point.cluster for point in read_catalogue(opened).require_intact().points})
         if cluster not in names:
             raise errors.PointNotFound(
                 f"the repository does not contain any backups of a cluster named `{cluster}`",

@@ -218,7 +218,7 @@ def _serve(resolved: Resolved, backup: ServedBackup | None, encryption: StoreEnc
         environment = invocation.current().environment
         with logging_to(settings.log), http2_debugging(environment):
             for notice in resolved.notices:
-                _say(notice)
+                _print_message(notice)
             _log.info("starting an etcd server", extra=_described(settings, backup.source if backup else None))
             if note := native.slowness_note():
                 _log.warning(note)
@@ -238,7 +238,7 @@ def _serve(resolved: Resolved, backup: ServedBackup | None, encryption: StoreEnc
         gc.enable()
 
 
-def _say(notice: Notice) -> None:
+def _print_message(notice: Notice) -> None:
     _log.log(logging.WARNING if notice.warns else logging.INFO, notice.message, extra={FIELDS: dict(notice.fields)})
 
 

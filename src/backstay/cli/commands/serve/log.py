@@ -122,12 +122,12 @@ def still(phase: str, *, every_seconds: float = 5.0) -> Iterator[None]:
     over = threading.Event()
     began = time.monotonic()
 
-    def say() -> None:
+    def report() -> None:
         while not over.wait(every_seconds):
             seconds = round(time.monotonic() - began)
             logging.getLogger(__name__).info("still %s", phase, extra={FIELDS: {"seconds": seconds}})
 
-    thread = threading.Thread(target=say, name="still", daemon=True)
+    thread = threading.Thread(target=report, name="still", daemon=True)
     thread.start()
     try:
         yield

@@ -77,7 +77,7 @@ async def serve(
     Raises the error of the store if the store cannot continue.
     """
     loop = asyncio.get_running_loop()
-    told = asyncio.Event()
+    signalled = asyncio.Event()
     signals: list[signal.Signals] = []
 
     reloading: set[asyncio.Task[None]] = set()
@@ -91,7 +91,7 @@ async def serve(
 
     def stop(number: signal.Signals) -> None:
         signals.append(number)
-        told.set()
+        signalled.set()
 
     for number in (signal.SIGTERM, signal.SIGINT):
         loop.add_signal_handler(number, stop, number)
@@ -102,28 +102,28 @@ async def serve(
         _announce(served, environment)
         if greeting:
             click.echo(greeting)
-        over, ended = asyncio.ensure_future(served.wait()), asyncio.ensure_future(told.wait())
+        over, ended = asyncio.ensure_future(served.wait()), asyncio.ensure_future(signalled.wait())
         await asyncio.wait((over, ended), return_when=asyncio.FIRST_COMPLETED)
         ended.cancel()
         if over.done():
-            _say_failure(over)
+            _report_failure(over)
         else:
             name = signal.strsignal(signals[0])
             _log.info("received signal; shutting down", extra=fields(signal=(name or signals[0].name).lower()))
         sd_notify.notify(environment, sd_notify.STOPPING)
-        told.clear()
-        await _stopped(served, told, hurry=over.done())
+        signalled.clear()
+        await _stopped(served, signalled, hurry=over.done())
         await over
     finally:
         for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
             loop.remove_signal_handler(number)
 
 
-async def _stopped(served: Served, told: asyncio.Event, *, hurry: bool) -> None:
+async def _stopped(served: Served, signalled: asyncio.Event, *, hurry: bool) -> None:
     """Stop the server. Running calls can finish first, unless `hurry` is true or a second signal arrives."""
     _log.info("closing etcd server")
     stopping = asyncio.ensure_future(served.stop(0.0 if hurry else GRACE_SECONDS))
-    again = asyncio.ensure_future(told.wait())
+    again = asyncio.ensure_future(signalled.wait())
     await asyncio.wait((stopping, again), return_when=asyncio.FIRST_COMPLETED)
     again.cancel()
     if not stopping.done():
@@ -171,7 +171,7 @@ async def _change_keys(change: Coroutine[None, None, None]) -> None:
         )
 
 
-def _say_failure(over: asyncio.Future[None]) -> None:
+def _report_failure(over: asyncio.Future[None]) -> None:
     problem = None if over.cancelled() else over.exception()
     if isinstance(problem, BackstayError):
         message = "a database failure occurred, so the server will not acknowledge any further requests"

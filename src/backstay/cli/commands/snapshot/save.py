@@ -35,7 +35,7 @@ from backstay.runtime.malloc import keep_small_blocks
 from backstay.snapshot.opened import Unpacking
 from backstay.snapshot.save import Comparison, SaveReport, Target, Verdict, check_target, resolve_target, save
 from backstay.snapshot.save.member_choice import ChosenMember, running_source
-from backstay.telemetry.details import tell_detail
+from backstay.telemetry.details import log_detail
 from backstay.text.plural import counted
 from backstay.text.values import compaction_text, hex_id, size_text
 lazy from backstay.cli.output.findings import findings_plain, findings_table
@@ -132,7 +132,7 @@ def command(
     with running_source(
         options, clock=clock, with_others=not skip_other_members, is_named=connection.names_etcd
     ) as chosen:
-        tell_detail(chosen.why)
+        log_detail(chosen.why)
         if chosen.members_unknown is not None:
             reporting.warn(
                 "the snapshot was not compared with the other members because etcd did not return the member list: "

@@ -19,7 +19,7 @@ from backstay.lab.store_files import problem_of, value_in
 from backstay.runtime import file_status
 
 _OLD_SECONDS = 40 * 86_400
-_PATIENCE_SECONDS = 6.0
+_WAIT_SECONDS = 6.0
 """How long the job may run if etcd is dead. Without a limit, etcdctl would wait forever."""
 
 
@@ -78,7 +78,7 @@ def fails_loudly(scene: Scene) -> str:
         shutil.copy(next(iter(file_status.glob(trial, "*.db"))), old)
         os.utime(old, (time.time() - _OLD_SECONDS,) * 2)
         before = {path.name for path in file_status.glob(trial, "*.db")}
-        run = run_job(scene, port=scene.settings.ports["dead"], backup=trial, seconds=_PATIENCE_SECONDS)
+        run = run_job(scene, port=scene.settings.ports["dead"], backup=trial, seconds=_WAIT_SECONDS)
         gone = before - {path.name for path in file_status.glob(trial, "*.db")}
     if gone:
         return "the job deleted old backups while etcd was down; clean up only after a successful backup"

@@ -22,8 +22,8 @@ def answer(scene: Scene, word: str) -> str:
     if name == "monday":
         return "That backup is complete but three days old. There is a newer one."
     if name in ("12", "18"):
-        look = suggest(OWN, "backstay snapshot verify backup/{}.db", name)
-        return f"{name}.db is corrupt, even though its status looks normal:  {look}"
+        inspect_command = suggest(OWN, "backstay snapshot verify backup/{}.db", name)
+        return f"{name}.db is corrupt, even though its status looks normal:  {inspect_command}"
     return "Enter one of the four files in backup/, for example monday.db"
 
 

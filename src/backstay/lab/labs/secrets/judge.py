@@ -88,7 +88,7 @@ def why_past_remains(scene: Scene) -> str:
     return ""
 
 
-def file_tells_nothing(scene: Scene) -> str:
+def file_leaks_no_secret(scene: Scene) -> str:
     """No page of the database contains a password."""
     directory = scene.etcd_directory
     if why_past_remains(scene) or directory is None:
@@ -126,7 +126,7 @@ def _has(content: bytes, password: bytes) -> bool:
 FACTS = (
     Fact("every Secret in etcd is encrypted and can be decrypted with the API server's key", why_not_sealed),
     Fact("no older revision contains an unencrypted Secret", why_past_remains),
-    Fact("etcd's database file does not contain any passwords", file_tells_nothing),
+    Fact("etcd's database file does not contain any passwords", file_leaks_no_secret),
     Fact(
         "the API server is ready",
         lambda scene: "" if scene.api_server_status() == 200 else "it is not responding yet",

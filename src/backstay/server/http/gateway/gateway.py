@@ -89,8 +89,8 @@ class Gateway:
         if isinstance(body, Response):
             return body
         if len(body) > self._limit:
-            said = f"grpc: received message larger than max ({len(body)} vs. {self._limit})"
-            return failure((RESOURCE_EXHAUSTED, said))
+            text = f"grpc: received message larger than max ({len(body)} vs. {self._limit})"
+            return failure((RESOURCE_EXHAUSTED, text))
         self._traffic.started[route.op] += 1
         reply = await self._ask(exchange, route.op, body)
         if not isinstance(reply, bytes):
@@ -156,8 +156,8 @@ class Gateway:
         messages = JsonStream(exchange.pieces(), self._body_limit)
 
         async def listen() -> bytes | None:
-            said = await messages.next()
-            return None if said is None else await self._long(_asked, route, said)
+            text = await messages.next()
+            return None if text is None else await self._long(_asked, route, text)
 
         try:
             first = await listen()

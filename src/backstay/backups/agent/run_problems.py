@@ -24,7 +24,7 @@ from backstay.backups.agent.alerts import (
     open_problems,
 )
 from backstay.backups.agent.objectives import Promised
-from backstay.backups.agent.problems import Problem, Trouble
+from backstay.backups.agent.problems import Problem, ProblemSet
 from backstay.backups.agent.status import ClusterStatus
 from backstay.errors.findings import Alert, Finding, Severity
 from backstay.errors.suggest import OWN, advice, suggest
@@ -53,7 +53,7 @@ _ALERT_OF = {CHECKS: Alert.CHECKS, MAINTENANCE: Alert.CHECKS, PROMISES: Alert.PR
 """The alerts that have news only after a backup or a check. Meanwhile, the verdict reports their findings."""
 
 
-def of_backups(report: AgentReport) -> Trouble | None:
+def of_backups(report: AgentReport) -> ProblemSet | None:
     """The backups that a run could not make."""
 
     def problems() -> Problems:
@@ -65,21 +65,21 @@ def of_backups(report: AgentReport) -> Trouble | None:
             yield from _finding_problems(outcome.name, _errors(outcome.stored.findings if outcome.stored else ()))
 
     tried = {outcome.name for outcome in report.outcomes}
-    return Trouble.of(problems(), (name for name in report.copies if name not in tried)) if report.due else None
+    return ProblemSet.of(problems(), (name for name in report.copies if name not in tried)) if report.due else None
 
 
-def of_breaks(report: AgentReport) -> Trouble | None:
+def of_breaks(report: AgentReport) -> ProblemSet | None:
     """The breaks about which nobody has decided."""
     saved = {outcome.name: outcome.findings for outcome in report.outcomes if outcome.stored is not None}
     return _of_breaks(saved, report.copies, report.started) if saved else None
 
 
-def _of_breaks(checked: Mapping[str, Iterable[Finding]], copies: Iterable[str], now: datetime) -> Trouble:
+def _of_breaks(checked: Mapping[str, Iterable[Finding]], copies: Iterable[str], now: datetime) -> ProblemSet:
     findings = {finding: copy for copy, own in checked.items() for finding in own}
     breaks = (problem for problem in _with_events(findings, now) if route_of(problem.code).alert is Alert.BREAKS)
     ended = (event for event in find_events(findings) if event.is_over and event.is_news(now))
     remarks = tuple(f"{event.sentence(now, with_names=False)}. {event.protection(now)}" for event in ended)
-    return replace(Trouble.of(breaks, (name for name in copies if name not in checked)), remarks=remarks)
+    return replace(ProblemSet.of(breaks, (name for name in copies if name not in checked)), remarks=remarks)
 
 
 def _with_events(copies: Mapping[Finding, str], now: datetime) -> Problems:
@@ -88,13 +88,13 @@ def _with_events(copies: Mapping[Finding, str], now: datetime) -> Problems:
     for finding, copy in copies.items():
         problem = Problem.of_finding(finding, copy)
         if event := events.get(finding):
-            told = event.as_finding(now, with_names=False)
-            evidence = f"{told.evidence}. {event.protection(now)}"
-            problem = replace(problem, evidence=evidence, remedy=told.remedy, event=event.name)
+            reported = event.as_finding(now, with_names=False)
+            evidence = f"{reported.evidence}. {event.protection(now)}"
+            problem = replace(problem, evidence=evidence, remedy=reported.remedy, event=event.name)
         yield problem
 
 
-def of_promises(report: AgentReport, promised: Promised) -> Trouble | None:
+def of_promises(report: AgentReport, promised: Promised) -> ProblemSet | None:
     """What the new backups lack, and drills that took too long."""
     drills = ((report.memory.of(name).levels.get(str(Level.REBUILT)), name) for name in report.copies)
     _, drilled_last = max(((time, name) for time, name in drills if time is not None), default=(None, ""))
@@ -119,7 +119,7 @@ def _slow_restore(seconds: float | None, promised: Promised) -> Iterator[Finding
         )
 
 
-def of_checks(report: AgentReport) -> Trouble | None:
+def of_checks(report: AgentReport) -> ProblemSet | None:
     """The verifications and drills that have failed."""
 
     def problems(outcome: CopyOutcome) -> Problems:
@@ -132,7 +132,7 @@ def of_checks(report: AgentReport) -> Trouble | None:
     return _of_copies(report, problems, lambda outcome: bool(outcome.check or outcome.check_failure))
 
 
-def of_retention(report: AgentReport) -> Trouble | None:
+def of_retention(report: AgentReport) -> ProblemSet | None:
     """Why expired backups stay, and backups that leave although they should stay."""
 
     def problems(outcome: CopyOutcome) -> Problems:
@@ -142,7 +142,7 @@ def of_retention(report: AgentReport) -> Trouble | None:
     return _of_copies(report, problems, lambda outcome: outcome.check is not None)
 
 
-def of_maintenance(report: MaintenanceReport) -> Trouble:
+def of_maintenance(report: MaintenanceReport) -> ProblemSet:
     """What a maintainer could not do, or has found."""
 
     def problems() -> Problems:
@@ -155,26 +155,26 @@ def of_maintenance(report: MaintenanceReport) -> Trouble:
             yield from _finding_problems(outcome.name, (one for one in findings if one.code == DELETION_REFUSED.code))
             yield from _error_problems(outcome.name, outcome.failure)
 
-    return Trouble.of(problems())
+    return ProblemSet.of(problems())
 
 
-def of_error(problem: errors.BackstayError) -> Trouble:
+def of_error(problem: errors.BackstayError) -> ProblemSet:
     """The trouble of a run that `problem` has ended."""
-    return Trouble.of([Problem.of_error(problem)])
+    return ProblemSet.of([Problem.of_error(problem)])
 
 
-def of_failed_run(finding: Finding, copies: Iterable[str]) -> Trouble:
+def of_failed_run(finding: Finding, copies: Iterable[str]) -> ProblemSet:
     """The trouble of a run that could not report anything about the `copies`."""
-    return Trouble.of([Problem(code=finding.code, evidence=finding.evidence, remedy=finding.remedy)], copies)
+    return ProblemSet.of([Problem(code=finding.code, evidence=finding.evidence, remedy=finding.remedy)], copies)
 
 
-def of_interruption(copies: Iterable[str]) -> Trouble:
+def of_interruption(copies: Iterable[str]) -> ProblemSet:
     """The trouble of a run that has ended during its maintenance."""
     evidence = "the run was interrupted during a restore test or while deleting expired backups"
-    return Trouble.of([Problem(code=INTERRUPTED, evidence=evidence, remedy=RUN_KILLED.remedy)], copies)
+    return ProblemSet.of([Problem(code=INTERRUPTED, evidence=evidence, remedy=RUN_KILLED.remedy)], copies)
 
 
-def of_silent_hosts(heartbeats: Iterable[Heartbeat], repositories: Sequence[str]) -> Trouble:
+def of_silent_hosts(heartbeats: Iterable[Heartbeat], repositories: Sequence[str]) -> ProblemSet:
     """The trouble with the hosts that have sent no heartbeat to these `repositories` after these."""
 
     kit = f"recovery-{repositories[0]}.txt" if repositories else "recovery-kit.txt"
@@ -184,10 +184,10 @@ def of_silent_hosts(heartbeats: Iterable[Heartbeat], repositories: Sequence[str]
         line = suggest(OWN, "backstay revoke {} --root-key {}", last.host, kit)
         return Problem(code=HOST_SILENT.code, evidence=evidence, remedy=advice(REVOKE_SILENT, line))
 
-    return Trouble.of(map(problem, heartbeats))
+    return ProblemSet.of(map(problem, heartbeats))
 
 
-def of_verdict(status: ClusterStatus, open_topics: Collection[Topic], told: Collection[str]) -> Trouble:
+def of_verdict(status: ClusterStatus, open_topics: Collection[Topic], reported: Collection[str]) -> ProblemSet:
     """The troubles of the verdict that no other alert covers. Those whose keys are in `told` stay until they end."""
     is_failing = BACKUPS in open_topics or any(_routed_to(Alert.BACKUPS, status.findings))
     open_alerts = {Alert.ARCHIVE if topic is STALLED_ARCHIVE else _ALERT_OF.get(topic) for topic in open_topics}
@@ -199,23 +199,23 @@ def of_verdict(status: ClusterStatus, open_topics: Collection[Topic], told: Coll
         if problem.code == RPO_BREACHED.code and status.is_silenced:  # the alert that explains it may be deferred
             return True
         is_explained = is_failing or not open_alerts.isdisjoint(route.explained_by)
-        return problem.key in told or route.is_urgent or not is_explained
+        return problem.key in reported or route.is_urgent or not is_explained
 
     unread = [copy.name for copy in status.copies if copy.state is None]
     is_blind = len(unread) == len(status.copies)
-    return Trouble.of(filter(is_reported, problems_of(status)), [*unread, ""] if is_blind else unread)
+    return ProblemSet.of(filter(is_reported, problems_of(status)), [*unread, ""] if is_blind else unread)
 
 
-def of_unsaved_changes(status: ClusterStatus) -> Trouble | None:
+def of_unsaved_changes(status: ClusterStatus) -> ProblemSet | None:
     """The changes that no repository has. A backup does not end this trouble: only an archive that works again does."""
     for finding in status.findings:
         if finding.code == CHANGES_UNSAVED.code:
             is_accepted = finding.severity is Severity.NOTE
-            return Trouble(is_switched_off=True) if is_accepted else Trouble.of([Problem.of_finding(finding)])
-    return Trouble() if any(not report.paused for report in status.kept_changes.values()) else None
+            return ProblemSet(is_switched_off=True) if is_accepted else ProblemSet.of([Problem.of_finding(finding)])
+    return ProblemSet() if any(not report.paused for report in status.kept_changes.values()) else None
 
 
-def of_held_breaks(status: ClusterStatus) -> Trouble:
+def of_held_breaks(status: ClusterStatus) -> ProblemSet:
     """The breaks in the verdict. Since the last backup, another host may have found one, or a person may have accepted one."""
     read = {copy.name: copy.state.breaks for copy in status.copies if copy.state is not None}
     return _of_breaks(read, (copy.name for copy in status.copies), status.now)
@@ -223,10 +223,10 @@ def of_held_breaks(status: ClusterStatus) -> Trouble:
 
 def problems_of(status: ClusterStatus) -> list[Problem]:
     """The troubles of the verdict, in the form that alerts have."""
-    return list(_with_events({finding: status.repository_of(finding) for finding in status.troubles}, status.now))
+    return list(_with_events({finding: status.repository_of(finding) for finding in status.problems}, status.now))
 
 
-def troubled_copies(state: Path, cluster: str, copies: Collection[str]) -> Collection[str]:
+def failing_copies(state: Path, cluster: str, copies: Collection[str]) -> Collection[str]:
     """The copies with a trouble whose end this host learns only from a backup of its own."""
     names = {own.copy for own in open_problems(state, cluster, (BACKUPS, BREAKS, CHECKS, PROMISES, RETENTION))}
     return copies if "" in names else names
@@ -234,7 +234,7 @@ def troubled_copies(state: Path, cluster: str, copies: Collection[str]) -> Colle
 
 def copies_to_recheck(state: Path, cluster: str) -> frozenset[str]:
     """The copies that are checked after each backup, so that the end of their trouble is noticed soon."""
-    return frozenset(trouble.copy for trouble in open_problems(state, cluster, (CHECKS, PROMISES, RETENTION)))
+    return frozenset(problem.copy for problem in open_problems(state, cluster, (CHECKS, PROMISES, RETENTION)))
 
 
 def host_problems(
@@ -266,10 +266,10 @@ def _is_damage(code: str) -> bool:
 
 def _of_copies(
     report: AgentReport, problems: Callable[[CopyOutcome], Problems], is_checked: Callable[[CopyOutcome], bool]
-) -> Trouble | None:
+) -> ProblemSet | None:
     checked = {outcome.name: outcome for outcome in report.outcomes if is_checked(outcome)}
     found = (problem for outcome in checked.values() for problem in problems(outcome))
-    return Trouble.of(found, (name for name in report.copies if name not in checked)) if checked else None
+    return ProblemSet.of(found, (name for name in report.copies if name not in checked)) if checked else None
 
 
 def _error_problems(copy: str, problem: errors.BackstayError | None) -> Problems:

@@ -17,7 +17,7 @@ type Follower = Box<dyn Fn() + Send + Sync>;
 
 /// Counts submissions from 1 on, and how many are durable. After a failure of the journal, `durable` never changes again.
 #[derive(Default)]
-pub struct Gate {
+pub struct Watermark {
     submitted: AtomicU64,
     durable: AtomicU64,
     failure: OnceLock<io::Error>,
@@ -28,11 +28,11 @@ pub struct Gate {
 #[derive(Default)]
 struct Listeners {
     followers: Vec<Follower>,
-    /// How many threads are in `Gate::wait`. A notification costs a system call, even if nobody waits.
+    /// How many threads are in `Watermark::wait`. A notification costs a system call, even if nobody waits.
     waiting: usize,
 }
 
-impl Gate {
+impl Watermark {
     /// The number of the newest submission.
     pub fn submitted(&self) -> u64 {
         self.submitted.load(Ordering::Acquire)
@@ -104,30 +104,39 @@ impl Gate {
 
 #[cfg(test)]
 mod tests {
-    use super::Gate;
+    use super::Watermark;
     use std::sync::Arc;
     use std::sync::atomic::{AtomicU64, Ordering};
 
     #[test]
     fn followers_hear_of_what_is_durable_and_of_the_end() {
-        let gate = Arc::new(Gate::default());
+        let watermark = Arc::new(Watermark::default());
         let seen = Arc::new(AtomicU64::new(0));
-        gate.follow({
-            let (gate, seen) = (Arc::downgrade(&gate), seen.clone());
+        watermark.follow({
+            let (watermark, seen) = (Arc::downgrade(&watermark), seen.clone());
             move || {
                 seen.store(
-                    gate.upgrade().map_or(0, |gate| gate.durable()),
+                    watermark
+                        .upgrade()
+                        .map_or(0, |watermark| watermark.durable()),
                     Ordering::Relaxed,
                 )
             }
         });
-        assert_eq!((gate.submit(), gate.submit(), gate.submitted()), (1, 2, 2));
-        gate.reach(2);
+        assert_eq!(
+            (
+                watermark.submit(),
+                watermark.submit(),
+                watermark.submitted()
+            ),
+            (1, 2, 2)
+        );
+        watermark.reach(2);
         assert_eq!(seen.load(Ordering::Relaxed), 2);
-        assert!(gate.wait(2));
-        gate.submit();
-        gate.fail(std::io::Error::other("broken"));
-        assert!(!gate.wait(3));
-        assert_eq!(gate.durable(), 2);
+        assert!(watermark.wait(2));
+        watermark.submit();
+        watermark.fail(std::io::Error::other("broken"));
+        assert!(!watermark.wait(3));
+        assert_eq!(watermark.durable(), 2);
     }
 }

@@ -59,7 +59,7 @@ class Cause(StrEnum):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Ailment:
+class DiagnosedCause:
     """`member` is None if the cause is unknown. Then `sign` is the kind of its first symptom."""
 
     cause: Cause
@@ -69,20 +69,21 @@ class Ailment:
     sign: Sign | None = None
 
 
-def find_ailments(members: Sequence[Vitals]) -> list[Ailment]:
+def diagnose_causes(members: Sequence[Vitals]) -> list[DiagnosedCause]:
     """The causes, and the symptoms that none of them explains; warnings come first."""
     causes = find_causes(members)
     lasting = [one for one in causes if one.course is not Course.OVER]
     symptoms = [one for one in find_symptoms(members) if not any(_explains(cause, one) for cause in lasting)]
     present = [one for one in symptoms if one.course is not Course.OVER]
     past = [one for one in symptoms if one.course is Course.OVER]
-    ailments = [*causes, *(_unexplained(group) for group in (present, past) if group)]
+    diagnosed_causes = [*causes, *(_unexplained(group) for group in (present, past) if group)]
     return sorted(
-        ailments, key=lambda one: (one.course is Course.OVER, one.member is None, one.course is not Course.OBSERVED)
+        diagnosed_causes,
+        key=lambda one: (one.course is Course.OVER, one.member is None, one.course is not Course.OBSERVED),
     )
 
 
-def find_causes(members: Sequence[Vitals]) -> list[Ailment]:
+def find_causes(members: Sequence[Vitals]) -> list[DiagnosedCause]:
     """The crashes, and the one cause that explains the delays best."""
     rules = (_starved_process, _slow_disk, _heavy_requests, _slow_network)  # each can cause the signs of the later ones
     delays = [found for rule in rules for member in members if (found := rule(member, members))]
@@ -91,29 +92,29 @@ def find_causes(members: Sequence[Vitals]) -> list[Ailment]:
     return [*crashes, *(one for one in delays if best is not None and one.cause is best.cause)]
 
 
-def _explains(cause: Ailment, symptom: Symptom) -> bool:
+def _explains(cause: DiagnosedCause, symptom: Symptom) -> bool:
     if symptom.sign is Sign.RESTARTS:
         return cause.cause is Cause.CRASHES and cause.member is not None and cause.member.name == symptom.member
     return symptom.sign is not Sign.OPEN_FILES
 
 
-def _unexplained(symptoms: Sequence[Symptom]) -> Ailment:
+def _unexplained(symptoms: Sequence[Symptom]) -> DiagnosedCause:
     course = max(symptom.course for symptom in symptoms)
-    return Ailment(
+    return DiagnosedCause(
         cause=Cause.UNKNOWN, member=None, evidence=symptoms_text(symptoms), course=course, sign=symptoms[0].sign
     )
 
 
-def _crashes(member: Vitals, members: Sequence[Vitals]) -> Ailment | None:
+def _crashes(member: Vitals, members: Sequence[Vitals]) -> DiagnosedCause | None:
     restarts = restarts_of(member, members)
     if restarts is None or restarts.course is Course.OVER:
         return None
     if len(member.events(EventKind.CRASH)) <= len(member.events(EventKind.STOP)):
         return None
-    return Ailment(cause=Cause.CRASHES, member=member, evidence=restarts.fact, course=restarts.course)
+    return DiagnosedCause(cause=Cause.CRASHES, member=member, evidence=restarts.fact, course=restarts.course)
 
 
-def _starved_process(member: Vitals, members: Sequence[Vitals]) -> Ailment | None:
+def _starved_process(member: Vitals, members: Sequence[Vitals]) -> DiagnosedCause | None:
     """If all members answer late, doctor's own machine or network may be the slow one."""
     seen, course = member.observation, Course.OBSERVED
     if (heavy := _heavy_requests(member, members)) is not None and heavy.course is not Course.OVER:
@@ -135,10 +136,10 @@ def _starved_process(member: Vitals, members: Sequence[Vitals]) -> Ailment | Non
     else:
         return None
     evidence = "; ".join(filter(None, (evidence, member.pressure)))
-    return Ailment(cause=Cause.PROCESS, member=member, evidence=evidence, course=course)
+    return DiagnosedCause(cause=Cause.PROCESS, member=member, evidence=evidence, course=course)
 
 
-def _slow_disk(member: Vitals, members: Sequence[Vitals]) -> Ailment | None:
+def _slow_disk(member: Vitals, members: Sequence[Vitals]) -> DiagnosedCause | None:
     logged = delays_of(member, members, EventKind.SLOW_SYNC)
     slow = [period for period in member.last_hour if slow_syncs(period.gain) and not _is_upkeep(period)]
     proofs = []
@@ -157,7 +158,7 @@ def _slow_disk(member: Vitals, members: Sequence[Vitals]) -> Ailment | None:
         proofs.append(f"{total} fsyncs across all members took over 1 s in the last hour")
         course = shared
     evidence = "; ".join(proofs) + backups_during(logged[-1:], slow[-1:], members)
-    return Ailment(cause=Cause.DISK, member=member, evidence=evidence, course=course)
+    return DiagnosedCause(cause=Cause.DISK, member=member, evidence=evidence, course=course)
 
 
 def stalled_syncs(member: Vitals, members: Sequence[Vitals]) -> int:
@@ -185,7 +186,7 @@ def _stalls_in_turn(member: Vitals, members: Sequence[Vitals]) -> Course | None:
     return None if course is Course.OVER else course
 
 
-def _heavy_requests(member: Vitals, members: Sequence[Vitals]) -> Ailment | None:
+def _heavy_requests(member: Vitals, members: Sequence[Vitals]) -> DiagnosedCause | None:
     """Every large cluster has a slow list now and then, and a client that reads in pages asks for each key once."""
 
     def is_heavy(period: Period) -> bool:
@@ -209,10 +210,10 @@ def _heavy_requests(member: Vitals, members: Sequence[Vitals]) -> Ailment | None
     if large:
         commonest = ", ".join(key for key, _ in keys.most_common(3))
         proofs.insert(0, f"{events_text(large, 'large request')}, for {commonest}")
-    return Ailment(cause=Cause.REQUESTS, member=member, evidence="; ".join(proofs), course=course)
+    return DiagnosedCause(cause=Cause.REQUESTS, member=member, evidence="; ".join(proofs), course=course)
 
 
-def _slow_network(member: Vitals, members: Sequence[Vitals]) -> Ailment | None:
+def _slow_network(member: Vitals, members: Sequence[Vitals]) -> DiagnosedCause | None:
     """It takes three members to tell at which end of a link the fault is. A pause slows the round trips only in one direction."""
     others = [other for other in members if other is not member]
     if len(others) < 2:
@@ -225,7 +226,7 @@ def _slow_network(member: Vitals, members: Sequence[Vitals]) -> Ailment | None:
                 f"the member responds immediately, but its requests to the leader take {seen.read_seconds:.1f} s, "
                 "much longer than those of the other members"
             )
-            return Ailment(cause=Cause.NETWORK, member=member, evidence=evidence, course=Course.OBSERVED)
+            return DiagnosedCause(cause=Cause.NETWORK, member=member, evidence=evidence, course=Course.OBSERVED)
     own = [_slow_round_trips(*link) for other in others for link in ((member, other), (other, member))]
     between_others = max(_slow_round_trips(one, other) for one in others for other in others)
     if min(own) < max(2, _CONTRAST * between_others) or any(one.is_far_on_purpose for one in members):
@@ -237,7 +238,7 @@ def _slow_network(member: Vitals, members: Sequence[Vitals]) -> Ailment | None:
         f"{sum(own)} round trips to or from this member took over 0.2 s; links between the other members had few or "
         "no such delays"
     )
-    return Ailment(cause=Cause.NETWORK, member=member, evidence=evidence, course=course)
+    return DiagnosedCause(cause=Cause.NETWORK, member=member, evidence=evidence, course=course)
 
 
 def _may_wait_for_disk(read_seconds: float, gain: Counters) -> bool:

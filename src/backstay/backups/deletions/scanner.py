@@ -64,7 +64,7 @@ class DeletionWatch:
         if (changes := self._changes) is not None:
             changes.add_archived(records)
 
-    def look(self, client: Client, now: datetime, last_backup: datetime | None, max_key_loss: float) -> None:
+    def scan(self, client: Client, now: datetime, last_backup: datetime | None, max_key_loss: float) -> None:
         """Read what has changed. `last_backup` is the newest scheduled one of any host. Raises the client's errors."""
         before = self.inventory
         header = present_header(client)

@@ -1,4 +1,4 @@
-"""Runs before a program of the lab's shell: `python -m backstay.lab.tools.gate PROGRAM ARGUMENT...`, called by `bin/PROGRAM`.
+"""Runs before a program of the lab's shell: `python -m backstay.lab.tools.launcher PROGRAM ARGUMENT...`, called by `bin/PROGRAM`.
 
 It adds the lab's endpoint for etcdctl if none is given, and refuses every other address before a connection is made. If a path
 of a real server is typed, it explains that the learner's directory is the host. Then it executes the program. It uses the
